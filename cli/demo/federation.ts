@@ -83,6 +83,7 @@ export async function createFederation(demo: Demo): Promise<void> {
   for (const site of others) await joinSite(demo, site)
   for (const site of others) await detail.command(['start', '--dir', site])
   await Promise.all(others.map((site) => startSite(demo, site)))
+  await approveNewMembers(demo)
   const what = 'the sites to exchange offers'
   const { signal } = demo
   await pollUntil({ what, seconds: discoverySeconds, signal }, () => allConnected(demo))
@@ -119,6 +120,19 @@ async function joinSite(demo: Demo, site: string): Promise<void> {
   const { token } = await user.json<InviteResponse>(home, ['admin', 'invite'])
   const output = await runInSubprocess(demo, ['join', '--dir', site, '-'], token)
   await screen.detail.line(output.split('\n')[0])
+}
+
+/** Inviting and joining approve all other pairs. */
+async function approveNewMembers({ screen, user, signal }: Demo): Promise<void> {
+  const [earlier, later] = [siteNames[1]!, siteNames[2]!]
+  await pollUntil(
+    { what: `${earlier} to learn of ${later}`, seconds: discoverySeconds, signal },
+    async () =>
+      (await user.client(earlier).call('GET /v1/peers')).find(({ site }) => site === later),
+  )
+  const words = ['sites', 'federation', 'approve', later]
+  await screen.detail.command([...words, '--dir', earlier])
+  await user.json(earlier, words)
 }
 
 /** Runs a command that loads the daemon's code, which needs a separate process. */

@@ -30,7 +30,7 @@ function daemonOf(temporary: string, site: string): number {
 
 t('shows every command and its output with --verbose, even if a daemon stalls', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'])
-  await waitForOutput(demo, /\$ gridnode sites/)
+  await waitForOutput(demo, /\$ gridnode sites(?! federation)/)
   const cedar = daemonOf(demo.temporary, 'cedar')
   process.kill(cedar, 'SIGSTOP')
   await waitForOutput(demo, /\$ gridnode quote/)
@@ -44,6 +44,7 @@ t('shows every command and its output with --verbose, even if a daemon stalls', 
     'init',
     'start',
     'admin invite',
+    'sites federation approve',
     'sites',
     'quote',
     'submit',
@@ -76,7 +77,7 @@ t('stops all processes on Ctrl-C, including running tasks', async (ctx) => {
 
 t('reports the failed step and the logs when a daemon dies', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
-  await waitForOutput(demo, /\$ gridnode sites/)
+  await waitForOutput(demo, /\$ gridnode sites(?! federation)/)
   process.kill(daemonOf(demo.temporary, 'birch'), 'SIGKILL')
   assert.equal(await demo.ended, 1, demo.output())
   assertCleanedUp(demo.temporary)
