@@ -40,7 +40,7 @@ export const federation: Command = {
     'policy: the founder does so alone until it names governors, and then a majority of them must ' +
     "'vote' for each change. 'expel' proposes to remove SITE at all members. 'grant' gives SITE the " +
     "site allocation NAME (authorities only), which jobs select with --allocation. 'approve' " +
-    "accepts a new member at this site. 'retire' closes the account with SITE and disconnects it, " +
+    "lets SITE exchange jobs and credit with this site. 'retire' closes the account with SITE and disconnects it, " +
     'at this site only.',
   options: {
     witness: { kind: 'list', value: 'SITE', help: 'policy: a witness (repeatable)' },

@@ -17,7 +17,8 @@ export const invite: Command = {
   usage: ['[options]', 'list', 'revoke ID'],
   about:
     'Creates a single-use token that admits one site to the federation. Send it over a secure ' +
-    "channel; the new site passes it to 'gridnode join'. Only the token is printed to standard " +
+    "channel; the new site passes it to 'gridnode join'. The site that joins is approved at this " +
+    'site; each other member decides for itself. Only the token is printed to standard ' +
     "output. 'list' shows this site's open invitations, and 'revoke' invalidates one.",
   options: {
     valid: {
@@ -103,7 +104,8 @@ export const join: Command = {
   about:
     "Joins a federation with a token that a member created with 'gridnode admin invite'. The " +
     "member's daemon must be running, and the local daemon must not be. The member's response " +
-    "is verified, starting from the federation's first statement. '-' reads the token from " +
+    "is verified, starting from the federation's first statement. Joining approves the " +
+    "members that the command lists. '-' reads the token from " +
     'standard input, which hides it from other users of the machine. At a site that is ' +
     "already a member of the token's federation, the command succeeds and changes nothing.",
   options: {
@@ -164,7 +166,11 @@ export function admissionText({
 }: Extract<JoinResult, { changed: true }>): string {
   return (
     `${site} is a member of ${federationName}, admitted by ${sponsor}: ` +
-    `${plural(members.length, 'site')}\n  ${members.join(', ')}`
+    `${plural(members.length, 'site')}\n  ${members.join(', ')}` +
+    (members.length > 2
+      ? `\nThis site has approved them. To trade with it, each member but ${sponsor} runs:\n` +
+        `  gridnode sites federation approve ${site}`
+      : '')
   )
 }
 

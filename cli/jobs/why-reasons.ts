@@ -20,6 +20,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   budget: 'the remaining budget or allocation does not cover one task',
   credit: 'credit limit reached; contact your administrator',
   account: 'your jobs are not allowed there; contact your administrator',
+  unapproved: 'one site has not approved the other; ask your administrator',
   busy: 'slots and queue are full, or the pricing program declined',
   backlog: 'no free slot; other tasks of your site are queued there first',
   spool: 'the site has too little spool space for the inputs',

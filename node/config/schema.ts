@@ -257,16 +257,17 @@ export const sections = {
   }),
   credit: v.object({
     default_limit: key(
-      'Maximum amount that each other site may owe this site. Jobs that would exceed it are ' +
+      'Maximum amount that each approved site may owe this site. Jobs that would exceed it are ' +
         'not accepted. \'gridnode init\' sets it to "10000 cr".',
       amount(),
       '0 cr',
     ),
     require_approval: key(
-      'Whether a site that joins from now on gets no credit and no work until an administrator ' +
-        "runs 'gridnode sites federation approve'.",
+      'Whether a new member that this site has not invited exchanges no jobs and gets no credit ' +
+        "until an administrator runs 'gridnode sites federation approve'. If false, every member " +
+        'whose sponsor is in good standing is approved, including those that already wait.',
       fields.flag(),
-      false,
+      true,
     ),
     limits: key(
       'Credit limits of individual sites. They override default_limit.',

@@ -68,13 +68,13 @@ export function expulsionFinding({ tables, self }: Facts): Found | undefined {
   )
 }
 
-/** A member that the governors have excluded needs no action, so an expelled site causes no warning. */
+/** A member that the governors have excluded, or that this site has blocked, causes no warning. */
 function checkMembers(tables: Tables, isDecided: boolean): Found | undefined {
   const { decision, newMembers } = governanceView(tables)
   const excluded = new Set(decision?.excluded)
-  const members = newMembers.filter(
-    ({ site, state }) => (state === 'new' || excluded.has(site)) === isDecided,
-  )
+  const members = newMembers
+    .filter(({ site }) => !viewOf(tables).get('blocked', site))
+    .filter(({ site, state }) => (state === 'new' || excluded.has(site)) === isDecided)
   const [newest] = members
   if (!newest) return undefined
   const names = listText(
@@ -84,13 +84,13 @@ function checkMembers(tables: Tables, isDecided: boolean): Found | undefined {
     }),
   )
   return {
-    text: `new members${isDecided ? '' : ' get no credit or work until approved'}: ${names}`,
+    text: `new members${isDecided ? '' : ' exchange no jobs or credit with this site until approved'}: ${names}`,
     todo:
       newest.state === 'excluded'
         ? `${command} retire ${newest.site}`
         : newest.state === 'new'
-          ? `no approval is required; to refuse it: ${command} retire ${newest.site}`
-          : `${command} approve ${newest.site}, or retire it`,
+          ? `it is approved; to refuse it: ${command} retire ${newest.site}`
+          : `${command} approve ${newest.site}, or block it to decline`,
     count: members.length,
     sinceEpochMs: newest.sinceEpochMs,
   }

@@ -21,6 +21,7 @@ import {
 } from '../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import type { Observer } from '../../protocol/machine/operator/governance/standing.ts'
+import { creditLimit } from '../../protocol/rules/ledger/ledger.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
 import { rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { ledgerHead, openHead } from '../../protocol/rules/ledger/tables.ts'
@@ -82,14 +83,13 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
     const store = await held.openStore({ acceptLostCommits: true })
     try {
       const view = read?.view ?? draft<CoreTables>(await store.loadAll())
-      return await startEpoch({ directory, config, root, store, view }, (now) =>
-        from !== undefined && exists
-          ? importMissing(
-              { view, now, self: { site: config.site.name, credit: config.credit } },
-              { from, database },
-            )
-          : read?.read,
-      )
+      const self = { site: config.site.name, credit: config.credit, accounts: config.accounts }
+      return await startEpoch({ directory, config, root, store, view }, (now) => {
+        if (from === undefined) return undefined
+        if (!read) return importMissing({ view, now, self }, { from, database })
+        inferApprovals({ view, now, self })
+        return read.read
+      })
     } finally {
       await store.close()
     }
@@ -147,6 +147,16 @@ function exported(
 ): { readonly view: Draft<CoreTables>; readonly read: ReadExport } {
   const view = draft<CoreTables>(new Map())
   return { view, read: readExport(view, config.site.name, resolve(from)) }
+}
+
+/** [STANDING-1] Approvals are not in the ledger, but only an approved site gets credit. */
+function inferApprovals({ view, self, now }: Observer): void {
+  if (!self.credit.requireApproval) return
+  for (const [, { site }] of view.entries('members')) {
+    const isPartner = site === self.site || creditLimit(view, self.site, site) > 0n
+    if (isPartner || view.get('arrivals', site)) continue
+    view.put('arrivals', site, { state: 'unapproved', sinceEpochMs: now })
+  }
 }
 
 function importMissing(

@@ -95,6 +95,10 @@ const commonTexts: Readonly<Record<StayCode, Texts>> = {
     "mount the users' file systems on the proxy machine",
   ],
   export_rule: ['the export rules exclude the other sites', 'change accounts.export'],
+  unapproved: [
+    'this site has not approved the site that could run it',
+    "run 'gridnode sites federation approve SITE'",
+  ],
   credit: [
     'this site lacks credit',
     'settle the balance, or ask another site to raise credit.limits',

@@ -44,6 +44,7 @@ import { noteStart, publicFrom, whyNoPublicStatements } from './links/readiness.
 import type { EventOf } from './model/events.ts'
 import { awaitsOwnResults } from './model/serial-arrays.ts'
 import { answer, setTimer, type Turn } from './model/turn.ts'
+import { approveByConfig } from './operator/governance/standing.ts'
 
 export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   const held = turn.view.get('quarantine', 'own')
@@ -92,6 +93,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
 /** Applies a changed configuration: publishes new prices, grants credit and recounts the queues. */
 export function onConfigured(turn: Turn): void {
   publishPrices(turn)
+  approveByConfig(turn)
   const links = [...turn.view.entries('links')].map(([site]) => site as SiteName)
   for (const site of new Set([...links, ...turn.self.credit.limits.keys()])) grantCredit(turn, site)
   countQueues(turn)

@@ -34,6 +34,7 @@ const passingReasons = ['busy', 'too_many_bids', 'scheduler_unknown']
 const remedies: Readonly<Record<string, string>> = {
   spool: 'send fewer files, or wait until the site has space',
   account: 'ask your administrator for an account at that site',
+  unapproved: 'ask your administrator to have the two sites approve each other',
   credit: 'request less time or fewer cores, or ask your administrator for more credit',
 }
 /** Leaves space for the remedy. */

@@ -19,6 +19,7 @@ export const pendingReasons: Readonly<Record<WaitReason, string>> = {
   gpu_model: 'BadConstraints',
   placement: 'BadConstraints',
   account: 'AccountNotAllowed',
+  unapproved: 'AccountNotAllowed',
   // Spending limits per job, per user or project, and for the entire home site.
   budget: 'AssocMaxBillingMinutesPerJob',
   too_dear: 'AssocMaxBillingPerJob',

@@ -90,7 +90,7 @@ export const relationEndpoints = [
     'POST /v1/federation/approve',
     {
       socket: 'admin',
-      browser: 'none',
+      browser: 'admin',
       remote: 'admin',
       log: ({ site }) => ['federation', 'approve', site],
     },

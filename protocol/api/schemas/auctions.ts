@@ -28,6 +28,7 @@ const obstacleReasons = [
   'gpu_model',
   'placement',
   'account',
+  'unapproved',
   'budget',
   'credit',
   'allowance',

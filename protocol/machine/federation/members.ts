@@ -63,7 +63,7 @@ import type { MemberRecord } from '../model/tables.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { awaitSponsor, onPosition, positionOf, publishing } from '../operator/governance/ballots.ts'
-import { expireArrivals, noteArrival } from '../operator/governance/standing.ts'
+import { approveByConfig, expireArrivals, noteArrival } from '../operator/governance/standing.ts'
 import { continueVoting, dropObsolete } from '../operator/governance/voting.ts'
 import { charterDigest, followDecisions, presentCharter, sendCharter } from './charter.ts'
 import { evictOffers } from './offers.ts'
@@ -86,6 +86,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   chooseRelays(turn)
   turn.effects.push({ kind: 'connectMembers' })
   noteSources(turn)
+  approveByConfig(turn)
   awaitSponsor(turn)
   for (const member of turn.self.credit.limits.keys()) grantCredit(turn, member)
   reachOpen(turn)
@@ -400,7 +401,7 @@ function admit(turn: Turn, request: JoinRequest): MachineResponse {
     const { policy: admission } = notes
     view.put('members', site, { site, genesis: note, policy: admission, addresses, renewals: [] })
     enterRoster(view, site)
-    noteArrival(turn, site)
+    noteArrival(turn, site, { isInvited: true })
     grantCredit(turn, site)
     turn.effects.push({ kind: 'connectMembers' })
     // [PEER-4] The peers already know the other members.

@@ -295,6 +295,7 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const document = documentOf(turn, job.id)
   // Every member reads a gossiped call, which may name the user and the project.
   if (!isExportAllowed(turn, document, '*')) return false
+  if ([...view.entries('arrivals')].some(([, { state }]) => state !== 'new')) return false
   // A call names the origins of the job's data, and a rental needs the offers' clocks [RENT-10].
   if (document.place === 'home' || document.data || job.rental) return false
   const others = [...view.entries('offers'), ...view.entries('otherProtocols')].some(

@@ -29,11 +29,15 @@ export function costObstacle(
   if (payable !== undefined && payable < taskCap) {
     const allocation = allocationNamed(turn.self.people, document)
     const has = formatCredits(payable > 0n ? payable : 0n)
+    // [STANDING-1] A host issues no credit statement to a site that it has not approved.
+    const isPartner = turn.view.get('ledgerCredits', `${site}>${turn.self.site}`) !== undefined
     return allocation === undefined
       ? {
           reason: 'credit',
           detail: `${needs}, where this site has ${has} of credit`,
-          advice: `${less}, or ask your administrator to obtain more credit from ${site}`,
+          advice: isPartner
+            ? `${less}, or ask your administrator to obtain more credit from ${site}`
+            : `the administrator of ${site} must approve this site and grant it credit`,
         }
       : {
           reason: 'allowance',

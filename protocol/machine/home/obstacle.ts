@@ -56,6 +56,7 @@ const nearness: readonly ObstacleReason[] = [
   'cores',
   'memory',
   'walltime',
+  'unapproved',
   'credit',
   'allowance',
   'budget',
@@ -64,6 +65,7 @@ const nearness: readonly ObstacleReason[] = [
 const stayCauses: Readonly<Record<ObstacleReason, StayCause>> = {
   placement: { code: 'no_host' },
   account: { code: 'export_rule' },
+  unapproved: { code: 'unapproved' },
   ability: { code: 'host_ability' },
   gpu_model: { code: 'gpu' },
   requirements: { code: 'no_host' },
@@ -135,6 +137,7 @@ function nearestMiss(
         unsuitable(document, requirement, candidate) ??
         unrecorded(document, candidate) ??
         tooSmall(document, candidate) ??
+        unapproved(candidate) ??
         unaffordable(turn, document, job, candidate)
       if (!miss) return undefined
       misses.push(miss)
@@ -433,6 +436,18 @@ function tooSmall(document: ConstrainedJob, candidate: Candidate): Miss | undefi
   const misfit = checkResourceCombination(task, site)
   if (!misfit.ok) return sized(misfit.refusal.reason)
   return document.walltime_seconds > site.walltimeSecondsMax ? sized('walltime') : undefined
+}
+
+/** [STANDING-1] */
+function unapproved(candidate: Candidate): Miss | undefined {
+  if (!candidate.isUnapproved) return undefined
+  const [reason, { site }] = ['unapproved' as const, candidate.offer]
+  const explain: Miss['explain'] = () => ({
+    reason,
+    detail: `could run at ${site}, which this site's administrator has not approved`,
+    advice: `ask your administrator to run 'gridnode sites federation approve ${site}'`,
+  })
+  return { reason, merit: 0n, candidate, explain, cause: { code: reason, subject: site } }
 }
 
 function unaffordable(

@@ -33,6 +33,7 @@ import {
 import { pricedTask } from '../../rules/market/prices.ts'
 import { ownProtocol } from '../../rules/market/protocol-number.ts'
 import { freeSlots, sitesToFill } from '../../rules/market/round-width.ts'
+import { needsApproval } from '../ledger/credit-limits.ts'
 import { requestModules } from '../links/module-lists.ts'
 import { protocolGaps } from '../links/protocols.ts'
 import { mayBeReachable } from '../links/reach.ts'
@@ -389,6 +390,7 @@ export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOff
     attributes: attributesOf(turn, document, offer, document.requirements),
     mismatch: mismatchAt(turn, document, offer) ?? (own ? whyElsewhere(turn, document) : undefined),
     mayGo: own || isExportAllowed(turn, document, offer.site),
+    isUnapproved: needsApproval(turn.view, offer.site),
     taskCap: own
       ? ownTaskCap(turn, document)
       : taskCapOf(document, price.rates, price.factorPermille),

@@ -31,7 +31,6 @@ import { ownProtocol, statedProtocol, upgradeText } from '../../rules/market/pro
 import { spaceFor } from '../../rules/market/site-data.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
-import { whyNoWorkWith } from '../links/readiness.ts'
 import type { BidderResponse, EventOf } from '../model/events.ts'
 import type { AnsweredCall, DecidedBy } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -41,7 +40,7 @@ import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf } from './accounts.ts'
 import { authorityHeadroom } from './allocation-limits.ts'
 import { closeQuery, queryBidder, responseMsFor } from './bidder.ts'
-import { whyBlocked } from './blocks.ts'
+import { whyNoCallsFrom } from './blocks.ts'
 import { capacityIn, committed, gpusLeft, holdingsOf, inQueue, leftByOthers } from './capacity.ts'
 import { calledSize, dataResources } from './data-checks.ts'
 import { exposedTo } from './exposure.ts'
@@ -146,12 +145,8 @@ function consider(
   call: Announcement,
   { row: chosen, factorPermille: programFactor }: ProgramPrice = {},
 ): Outcome<Considered, CallRefusal> {
-  const blocker = whyNoWorkWith(turn, call.home)
-  if (blocker !== undefined) return refuse({ reason: 'draining', detail: blocker })
-  const blocked = whyBlocked(turn, call.home, call.owner?.user)
-  if (blocked !== undefined) {
-    return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
-  }
+  const barred = whyNoCallsFrom(turn, call)
+  if (barred) return refuse(barred)
   const price = priceForCall(turn, call, chosen)
   const { row, allocated } = price
   const startMs = call.start_ms

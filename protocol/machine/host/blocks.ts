@@ -1,7 +1,10 @@
 // Looks up whether this host's administrator has blocked a site or one of its users [BLOCK-1].
 
 import type { SiteName } from '../../base/ids.ts'
+import type { Announcement } from '../../rules/market/announce.ts'
+import type { BidRefusalReason } from '../../rules/market/bid.ts'
 import { needsApproval } from '../ledger/credit-limits.ts'
+import { whyNoWorkWith } from '../links/readiness.ts'
 import type { Block } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -23,4 +26,18 @@ export function whyBlocked(
     view.get('blocked', site) ??
     (user === undefined ? undefined : view.get('blocked', blockKey({ site, user })))
   return block && `${self.site} has blocked ${blockKey(block)}: ${block.reason}`
+}
+
+/** Returns why this host refuses the call, whatever it requests. */
+export function whyNoCallsFrom(
+  turn: Turn,
+  { home, owner }: Announcement,
+): { readonly reason: BidRefusalReason; readonly detail: string } | undefined {
+  if (needsApproval(turn.view, home)) {
+    return { reason: 'unapproved', detail: `has not approved ${home}` }
+  }
+  const blocker = whyNoWorkWith(turn, home)
+  if (blocker !== undefined) return { reason: 'draining', detail: blocker }
+  const detail = whyBlocked(turn, home, owner?.user)
+  return detail === undefined ? undefined : { reason: owner ? 'account' : 'credit', detail }
 }

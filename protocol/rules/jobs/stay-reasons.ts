@@ -43,6 +43,7 @@ export const stayCodes = [
   'proxy_nodes',
   'proxy_files',
   'export_rule',
+  'unapproved',
   'credit',
   'allowance',
   'budget',

@@ -18,6 +18,8 @@ export type ObstacleReason =
   /** The job's own options, or the home's export rules, exclude the sites. */
   | 'placement'
   | 'account'
+  /** The administrator of the home or of the host has not approved the other site. */
+  | 'unapproved'
   /** The budget of the job or its token, the home's credit at the host, or an allowance. */
   | 'budget'
   | 'credit'

@@ -153,6 +153,7 @@ export type IneligibleReason =
   | 'not_shortlisted'
   | 'frozen'
   | 'account'
+  | 'unapproved'
   | 'gave_back'
   | 'declined'
   | 'failing'
@@ -160,6 +161,11 @@ export type IneligibleReason =
 export interface Ineligibility {
   readonly reason: IneligibleReason
   readonly detail: string
+}
+
+export const unapprovedSite: Ineligibility = {
+  reason: 'unapproved',
+  detail: "the home's administrator has not approved the site",
 }
 
 /** The home's information about a site when it selects the recipients of a call. */
@@ -181,6 +187,8 @@ export interface Candidate {
   readonly rank: bigint
   /** [ACCOUNT-2] Whether the local export rules allow the owner's jobs to run at the site. */
   readonly mayGo: boolean
+  /** [STANDING-1] Whether the home's administrator has yet to approve the site. */
+  readonly isUnapproved?: boolean
   /** Remaining credit at the site; undefined for the home itself. */
   readonly creditLeft: Microcredits | undefined
   /** [PLACE-3] Estimated time to fetch the job's missing inputs. Defaults to 0. */
@@ -212,6 +220,7 @@ export function ineligibilityOf(
       detail: "the home's export rules do not allow this user's jobs at the site",
     }
   }
+  if (candidate.isUnapproved) return unapprovedSite
   if (!candidate.up)
     return { reason: 'unreachable', detail: candidate.whyDown ?? 'no connection to the site' }
   if (candidate.apart !== undefined) return { reason: 'unreachable', detail: candidate.apart }

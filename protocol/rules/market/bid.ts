@@ -46,6 +46,7 @@ const refusalReasons = [
   'too_many_bids',
   'spool',
   'account',
+  'unapproved',
   'busy',
   'scheduler_unknown',
 ] as const

@@ -3,6 +3,7 @@
 const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = {
   placement: both('is', 'are', 'excluded by the job'),
   account: both('is', 'are', 'closed to this user'),
+  unapproved: both('needs', 'need', "an administrator's approval"),
   cores: both('has', 'have', 'too few cores'),
   memory: both('has', 'have', 'too little memory'),
   gpus: both('has', 'have', 'too few GPUs'),

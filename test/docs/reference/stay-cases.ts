@@ -71,6 +71,7 @@ export const siteCases: readonly StayCase[] = [
   ['host_ability', 'the other sites are too old for it, or lack a feature that it needs, such as siblings or the check for missed files', `name a site with \`--sites\`, or ${ask}`],
   ['no_host', 'every other site refuses it, or does not meet its `--sites` or `--require`', '`gridnode why JOB` has the reason of each site'],
   ['export_rule', "your site's export rules exclude the other sites", ask],
+  ['unapproved', 'your site has not approved the site that could run it', ask],
   ['credit', 'your site lacks credit at the other sites', ask],
   ['allowance', 'your allocation is too small', `request less time, or ${ask}`],
   ['budget', 'its budget is too small', 'raise `--budget`'],

@@ -205,7 +205,7 @@ sweoA -ura -  GET /v1/billing
 ----A ---- -  POST /v1/federation/retire
 ----A ---- -  POST /v1/federation/motions
 ----A ---a -  POST /v1/federation/vote
-----A ---- -  POST /v1/federation/approve
+----A ---a -  POST /v1/federation/approve
 ----A ---- -  POST /v1/federation/reinstate
 -we-A -u-a -  GET /v1/projects/homes
 sweoA -u-a -  GET /v1/jobs/:id/tasks

@@ -540,3 +540,15 @@ t('an excluded member causes a warning only until the governors have decided on 
   dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
   assert.equal(found(), [['info', retire]])
 })
+
+t('blocking a member that waits for approval ends the warning', () => {
+  const at = scene()
+  const { world, home, host } = at
+  home.tables.set('arrivals', new Map([[host.name, { state: 'unapproved', sinceEpochMs: 1 }]]))
+  const warns = () =>
+    healthOf(factsOf(at)).findings.some(({ check }) => check === 'unapproved_members')
+  assert.ok(warns())
+  const asked = { verb: 'block', site: host.name, reason: 'no agreement' } as const
+  dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
+  assert.ok(!warns())
+})

@@ -356,6 +356,27 @@ t(
   },
 )
 
+t('a member that waits is mailed at once, with the command that approves it', async (ctx) => {
+  const todo = 'gridnode sites federation approve c.example'
+  const findings: Finding[] = [
+    { check: 'unapproved_members', severity: 'warning', count: 1, text: '', todo, sinceEpochMs: 1 },
+  ]
+  const { got } = telling(ctx, [], {
+    people: ['ops@uni.example'],
+    health: async () => ({
+      site,
+      state: 'warning',
+      peersUp: 0,
+      peersKnown: 0,
+      holding: [],
+      findings,
+    }),
+    bounds: { healthEveryMs: 5, healthAfterMs: 3_600_000 },
+  })
+  await eventually(() => got('mail').length === 1)
+  assert.match(got('mail')[0]!, todo)
+})
+
 const usage: Notice = {
   kind: 'usage',
   epochMs: 1_000,

@@ -321,3 +321,13 @@ t('a quote lists a site with an unreachable scheduler as refusing', () => {
   const entry = entries[host!.name]!
   assert.equal(entry.kind === 'refused' ? entry.reason : entry.kind, 'scheduler_unknown')
 })
+
+t('[STANDING-1] a quote calls no unapproved site, although it is cheaper', () => {
+  const [world, home, , cheap] = federation(3, [{}, selling(2), selling(1)])
+  home!.tables.set('arrivals', new Map([[cheap!.name, { state: 'unapproved', sinceEpochMs: 1 }]]))
+  ask(world, home!, work())
+  assert.equal(
+    home!.out.map(({ to }) => to),
+    ['site-b.example'],
+  )
+})

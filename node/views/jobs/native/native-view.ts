@@ -36,6 +36,7 @@ import {
   mayRunAgain,
   unfinishedAway,
 } from '../../../../protocol/machine/home/native/native-tasks.ts'
+import { needsApproval } from '../../../../protocol/machine/ledger/credit-limits.ts'
 import { protocolGaps } from '../../../../protocol/machine/links/protocols.ts'
 import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
@@ -128,6 +129,8 @@ function whyNoCopies(view: View, job: Job): string | undefined {
       if (seconds > longest) reason = timeLimitText(request, { site, seconds }, document.dialect)
       longest = Math.max(longest, seconds)
     } else if (excess) reason = `it fits no other site (${site}: ${excess.detail}); request less`
+    else if (needsApproval(view, offer.site))
+      reason = `this site has not approved ${site}; ask your administrator`
     else return undefined
   }
   return reason ?? protocolGaps({ view, self: { site: home } })[0]?.detail

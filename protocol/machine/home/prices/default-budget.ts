@@ -36,7 +36,7 @@ import {
   rowsAtAnyTime,
   type PriceList,
 } from '../../../rules/market/prices.ts'
-import { remainingPeers } from '../../ledger/credit-limits.ts'
+import { needsApproval, remainingPeers } from '../../ledger/credit-limits.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
 import { mayBeReachable } from '../../links/reach.ts'
 import { priceListOf } from '../../model/configured-prices.ts'
@@ -183,6 +183,7 @@ export function whyUnfit(
       ...priceAttributes(offer, pricedTask(self.site, document), now),
     },
     mayGo: own || mayExport(self.accounts, owner, offer.site),
+    isUnapproved: needsApproval(view, offer.site),
     taskCap: highestCap({ self }, document, pricesOf(offer), 1_000),
     creditLeft: !usesCredit
       ? undefined

@@ -50,6 +50,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
       'memory',
       'cores',
       'ability',
+      'unapproved',
       'account',
     ] as const
   ).map((reason) => [reason, [reason]] as const),
@@ -95,7 +96,7 @@ export function obstacleWait(obstacle: Obstacle): { readonly note: string; reado
 function firstRejection({ entries }: Auction): string | undefined {
   for (const [site, entry] of Object.entries(entries)) {
     if (entry.kind === 'unfit' && entry.reason === 'declined') return `${site} ${entry.detail}`
-    if (entry.kind === 'refused' && entry.isRejection) {
+    if (entry.kind === 'refused' && (entry.isRejection || entry.reason === 'unapproved')) {
       return `${site} ${clip(entry.detail, 300)}`
     }
   }

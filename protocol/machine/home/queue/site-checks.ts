@@ -7,12 +7,14 @@ import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { compileRequirement } from '../../../rules/jobs/requirements.ts'
 import {
   ineligibilityOf,
+  unapprovedSite,
   unmetRequirement,
   type Candidate,
   type Ineligibility,
   type IneligibleReason,
 } from '../../../rules/market/announce.ts'
 import type { StoredOffer } from '../../../rules/market/offer.ts'
+import { needsApproval } from '../../ledger/credit-limits.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
 import type { Turn } from '../../model/turn.ts'
 import type { AuctionRequest } from '../auction-request.ts'
@@ -40,6 +42,7 @@ const siteChecks = [
   whyUndecidable,
   whyUnfit,
   whyNotExported,
+  whyUnapproved,
   whyDeclining,
 ]
 
@@ -110,4 +113,9 @@ function whyUnfit(subject: Subject): Ineligibility | undefined {
 /** [ACCOUNT-2] The export rules also apply to a site whose offer is unknown. */
 function whyNotExported({ mayGo }: Subject): Ineligibility | undefined {
   return mayGo ? undefined : { reason: 'account', detail: "excluded by the home's export rules" }
+}
+
+/** [STANDING-1] A member that joins during a gossiped round may respond to it. */
+function whyUnapproved({ turn, site }: Subject): Ineligibility | undefined {
+  return needsApproval(turn.view, site) ? unapprovedSite : undefined
 }

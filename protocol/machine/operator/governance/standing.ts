@@ -6,12 +6,19 @@ import { hourMs } from '../../../base/units.ts'
 import { excludedBy } from '../../../rules/ledger/decisions.ts'
 import { isRecovery, type Motion } from '../../../rules/ledger/motion.ts'
 import { councilOf } from '../../../rules/ledger/tables.ts'
-import { isCutOff, isDistrusted, isExpelled, noteSource } from '../../ledger/credit-limits.ts'
+import { wakeAll } from '../../home/queue/parking.ts'
+import {
+  isCutOff,
+  isDistrusted,
+  isExpelled,
+  isRetired,
+  noteSource,
+} from '../../ledger/credit-limits.ts'
 import { grantCredit } from '../../ledger/delivery.ts'
 import { isWritingSnapshot, whyNoPublicStatements } from '../../links/readiness.ts'
 import type { Arrival } from '../../model/relation-records.ts'
 import { provenNow } from '../../model/time-doubt.ts'
-import type { Turn } from '../../model/turn.ts'
+import { change, type Turn } from '../../model/turn.ts'
 import { closeAccount } from '../pairs.ts'
 
 /** How long a member in good standing is reported as new. */
@@ -19,19 +26,37 @@ const newMs = 7 * 24 * hourMs
 
 /** The part of a turn that a stopped site has too. */
 export type Observer = Pick<Turn, 'view' | 'now'> & {
-  readonly self: Pick<Turn['self'], 'site' | 'credit'>
+  readonly self: Pick<Turn['self'], 'site' | 'credit' | 'accounts'>
 }
 
-/** Records a member that this site has just learned of. */
-export function noteArrival(turn: Observer, site: SiteName): void {
+/**
+ * Records a member that this site has just learned of. `isInvited`: it has presented a token of this
+ * site. An admission that a peer forwards proves less, since a stolen key could have signed it.
+ */
+export function noteArrival(turn: Observer, site: SiteName, { isInvited = false } = {}): void {
   const { view, now } = turn
   if (isExpelled(view, site)) view.put('departed', site, { kind: 'retired', sinceEpochMs: now })
   else {
-    const state = stateOf(turn, site)
+    const state = isInvited ? 'new' : stateOf(turn, site)
     view.put('arrivals', site, { state, sinceEpochMs: now })
     // It cannot connect, so nothing may wait for it.
     if (state === 'excluded') view.put('departed', site, { kind: 'closed', sinceEpochMs: now })
   }
+}
+
+/** Approves the waiting members that the current configuration would not have held back. */
+export function approveByConfig(turn: Turn): void {
+  const { view } = turn
+  const due = Array.from(view.entries('arrivals'))
+    .filter(([, { state }]) => state === 'unapproved')
+    .map(([site]) => site as SiteName)
+    .filter((site) => !isRetired(view, site) && stateOf(turn, site) === 'new')
+  for (const site of due) {
+    change(turn, 'arrivals', site, { state: 'new' })
+    grantCredit(turn, site)
+  }
+  // The sites that these have admitted may follow.
+  if (due.length > 0) approveByConfig(turn)
 }
 
 function stateOf({ view, self }: Observer, site: SiteName): Arrival['state'] {
@@ -41,7 +66,8 @@ function stateOf({ view, self }: Observer, site: SiteName): Arrival['state'] {
     if (expulsion || isCutOff(view, sponsor)) return 'excluded'
     if (isDistrusted(view, sponsor) || awaitsExclusion(view, { sponsor, site })) return 'unapproved'
   }
-  return self.credit.requireApproval ? 'unapproved' : 'new'
+  const isOwn = self.accounts?.ownSites?.includes(site)
+  return self.credit.requireApproval && !isOwn ? 'unapproved' : 'new'
 }
 
 /** The sponsor sees the motion to expel it, and could otherwise gain names until the last vote. */
@@ -113,9 +139,10 @@ export function closeExpelled(turn: Turn): void {
   }
 }
 
-/** Reconnects to a site whose sanction has ended, and grants it the configured credit limit. */
+/** Reconnects to a site that is approved or reinstated, and grants it the configured credit limit. */
 export function restoreAccess(turn: Turn, site: SiteName): void {
   noteSource(turn, site, 'config')
   grantCredit(turn, site)
+  wakeAll(turn)
   turn.effects.push({ kind: 'connectMembers' })
 }

@@ -286,18 +286,81 @@ t('[STANDING-1] a site that a retired or blocked member admits gets no credit', 
   }
 })
 
-t('with require_approval, a new member runs nothing until it is approved, even for free', () => {
-  const [world, a, b] = federation(2) as Four
-  const tariff = { ...b.self.tariff, task: microcredits(0n), coreHour: microcredits(0n) }
-  b.self = { ...b.self, tariff, credit: { ...b.self.credit, requireApproval: true } }
-  dispatch(world, b, { kind: 'configured' })
-  const site = invite(world, a, 4)
-  submitJob(world, site, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, sites: [b.name] }))
+function configure(world: World, site: Site, change: Partial<Site['self']>): void {
+  site.self = { ...site.self, ...change }
+  dispatch(world, site, { kind: 'configured' })
+  carry(world)
+}
+
+/** Returns b, which requires approval and charges nothing, and c, which a has invited since. */
+function withNewcomer(): Four {
+  const free = microcredits(0n)
+  const rates = { task: free, coreHour: free, gibHour: free }
+  const tariff = { ...rates, speedPermille: 1_000, loadFactorMaxPermille: 1_000 }
+  const [world, a, b] = federation(2, [{}, { tariff }]) as Four
+  configure(world, b, { credit: { ...b.self.credit, requireApproval: true } })
+  return [world, a, b, invite(world, a, 4)] as unknown as Four
+}
+
+const jobFor = (...sites: Site[]) =>
+  jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, sites: names(...sites) })
+const onlyJob = (site: Site) => [...view(site).entries('jobs')][0]![1]
+
+t('[STANDING-1] a new member runs nothing until it is approved, even for free', () => {
+  const [world, , b, c] = withNewcomer()
+  submitJob(world, c, jobFor(b))
   pass(world, 10_000)
-  assert.equal([creditAt(b, site), hostTranches(b).length], [0n, 0])
-  request(world, b, { verb: 'approve', site: site.name })
+  assert.equal([creditAt(b, c), hostTranches(b).length], [0n, 0])
+  assert.equal(onlyJob(c).wait?.reason, 'unapproved', onlyJob(c).note)
+  assert.match(onlyJob(c).note, `${b.name} has not approved ${c.name}`)
+  request(world, b, { verb: 'approve', site: c.name })
   pass(world, 60_000)
-  assert.ok(creditAt(b, site) > 0n && hostTranches(b).length > 0)
+  assert.ok(creditAt(b, c) > 0n && hostTranches(b).length > 0)
+})
+
+t('[STANDING-1] a job that waits for an unapproved host says so, and starts on approval', () => {
+  const [world, , b, c] = withNewcomer()
+  submitJob(world, b, jobFor(c))
+  pass(world, 600_000)
+  assert.equal([onlyJob(b).wait?.reason, hostTranches(c).length], ['unapproved', 0])
+  assert.match(onlyJob(b).wait!.obstacle!.advice, `approve ${c.name}`)
+  request(world, b, { verb: 'approve', site: c.name })
+  pass(world, 2_000)
+  assert.ok(hostTranches(c).length > 0)
+})
+
+t('[STANDING-1] no call is gossiped while a member that would read it is unapproved', () => {
+  for (const isApproved of [false, true]) {
+    const [world, a, b, c] = withNewcomer()
+    if (isApproved) request(world, b, { verb: 'approve', site: c.name })
+    // The call to a is lost.
+    dispatch(world, b, { kind: 'jobSubmitted', request: 'r', job: jobFor(a) })
+    b.out.length = 0
+    pass(world, 1_500)
+    assert.equal(
+      [...view(b).entries('auctions')].some(([, { gossiped }]) => gossiped),
+      isApproved,
+    )
+  }
+})
+
+t('[STANDING-1] without require_approval, waiting members and their guests are approved', () => {
+  const [world, , b, c] = withNewcomer()
+  const d = invite(world, c, 5)
+  const suspect = invite(world, d, 6)
+  request(world, b, { verb: 'block', site: d.name, reason: 'debts' })
+  const credited = () => [c, d, suspect].map((site) => creditAt(b, site) > 0n)
+  configure(world, b, {})
+  assert.equal(credited(), [false, false, false])
+  configure(world, b, { credit: { ...b.self.credit, requireApproval: false } })
+  assert.equal(credited(), [true, true, false])
+})
+
+t("[STANDING-1] a personal site approves its owner's other sites, and no others", () => {
+  const [world, a, b, c] = withNewcomer()
+  const stranger = invite(world, a, 5)
+  configure(world, b, { accounts: { map: [], pool: [], export: [], ownSites: [c.name] } })
+  assert.equal([creditAt(b, c) > 0n, creditAt(b, stranger) > 0n], [true, false])
 })
 
 t('[STANDING-1] a site gains nothing by inviting another during the vote on its expulsion', () => {

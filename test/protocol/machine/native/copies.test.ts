@@ -343,3 +343,14 @@ t('[FORWARD-4] only a job without a place at home leaves for a site without gate
     assert.equal([s.live().length, s.job().state.kind], [hasHome ? 0 : 1, 'open'])
   }
 })
+
+t('[STANDING-1] an unapproved site gets no sibling, and the job says why it stays', () => {
+  const s = scene()
+  const waiting = { state: 'unapproved', sinceEpochMs: 1 }
+  const hosts = [...s.world.sites.values()].filter((site) => site !== s.home)
+  s.home.tables.set('arrivals', new Map(hosts.map(({ name }) => [name, waiting])))
+  s.upload({ copy: {} })
+  s.pass(60)
+  assert.equal([s.live(), hosts.flatMap(pair.hostTranches)], [[], []])
+  assert.match(s.stays()!, 'has not approved')
+})
