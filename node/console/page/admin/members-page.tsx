@@ -1,5 +1,5 @@
 // The Members page: each site's addresses, the site that admitted it, and when. Administrators can
-// manage invitations.
+// approve new members and manage invitations.
 
 import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
@@ -14,6 +14,7 @@ import { Empty, Pending } from '../shared/status.tsx'
 import { describeMembers, versionOf } from '../sites/site-text.ts'
 import { useActions } from './actions.tsx'
 import { Invitations, invite } from './invitations.tsx'
+import { WaitingMembers } from './waiting-members.tsx'
 
 const pollIntervalMs = 30_000
 const tradePollIntervalMs = 300_000
@@ -54,6 +55,7 @@ export function Members({ who }: { who: SessionResponse }): Rendered {
         )}
       </PageHeader>
       {outcome}
+      <WaitingMembers ask={who.isAdmin ? ask : undefined} />
       <Card title="Other members" flush>
         {rows.length === 0 ? (
           <Empty title="No other members yet" icon="server">

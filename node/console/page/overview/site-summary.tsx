@@ -127,6 +127,11 @@ function Health({ health: { state, findings } }: { health: HealthResponse }): Re
               View motions
             </LinkButton>
           )}
+          {findings.some(({ check }) => check === 'unapproved_members') && (
+            <LinkButton small href={linkTo('federation/members')}>
+              Review new members
+            </LinkButton>
+          )}
           <LinkButton small href={linkTo('site')}>
             View health
           </LinkButton>
