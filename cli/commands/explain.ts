@@ -173,7 +173,7 @@ function checkLine({ args, terminal }: Context, { handling }: PreviewedJob['plan
 function batchNote({ dialect }: Directives): string {
   return dialect === undefined
     ? ''
-    : "\nsbatch, qsub and bsub also send the whole directory; see 'gridnode quote --all'\n"
+    : "\nsbatch, qsub and bsub also offer the job's directory; see 'gridnode quote --all'\n"
 }
 
 function modulesText({ terminal }: Context, { draft }: PreviewedJob['planned']): string {

@@ -46,8 +46,8 @@ export const quote: Command = {
     'cost if the tasks run as long as those of your earlier jobs with this name. DONE BY ' +
     'assumes the full walltime. TO MOVE is the part of large inputs that the sites must fetch ' +
     'first; STARTS includes that time. * marks the plan that is used by default. A plan is valid for ' +
-    'ten minutes.\n\nWith --all, the first sections preview sbatch, qsub or bsub, and overflow, which send the ' +
-    "job's whole directory. They ignore the options on this command line, and are omitted with " +
+    'ten minutes.\n\nWith --all, the first sections preview sbatch, qsub or bsub, and overflow, which offer the ' +
+    "job's directory. They ignore the options on this command line, and are omitted with " +
     '--json and --dry-run.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
     '3 the daemon is not running. With --dry-run, 1 means that the script cannot be submitted.',
   run: runQuote,

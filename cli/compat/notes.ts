@@ -18,7 +18,7 @@ export const compatNotes = [
     'below 2^31. Each array task has a number of its own, which is SLURM_JOB_ID, JobIDRaw and %j. ' +
     'A finished job can be queried as long as the site retains its record. ' +
     'GRIDNODE_SHORT_IDS no longer has an effect.',
-  'Working directory. The submission directory is sent with the job, and tasks see it under ' +
+  'Working directory. A host gets the files of the submission directory that the job names or opens, and tasks see it under ' +
     'the same path; this requires bubblewrap or Apptainer at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
     'keeps its original files, and the next query reports the reason. When a task finishes, ' +
@@ -37,7 +37,7 @@ export const compatNotes = [
     "'gridnode help software' explains what is left out, and how to add files.",
   'Earlier results. Files that match .gridnoderesults, which has the format of .gridnodeignore, ' +
     'are sent only if the job names them, and are always copied back. Of a directory that exceeds ' +
-    'the limits, a job gets what it names and 8 MiB of the smallest entries.',
+    'the limits, a job gets what it names, and can open 8 MiB of the smallest files.',
   'Images and remote data. sbatch --container-image (pyxis) and --container run the job in an ' +
     'image. All batch commands honor #GRID --image, --in URL, --in data:NAME, --each and --out-to. ' +
     'The directory of such a job is not rescanned. With --out-to, only the standard streams ' +
@@ -45,8 +45,8 @@ export const compatNotes = [
   'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
     'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
     'quotes, a comment after the pattern, a leading ./) is rejected with a suggested fix. The ' +
-    'file also marks the top-level directory: a job submitted anywhere below it is sent the ' +
-    "entire tree. So is a directory in GRIDNODE_SHARE that contains the job's. A site that runs your job " +
+    'patterns also apply to the jobs that are submitted from below its directory. ' +
+    "A directory in GRIDNODE_SHARE that contains the job's is sent whole. A site that runs your job " +
     'can read and modify every file that is sent.',
   "Conflicts. 'gridnode help results' has the rules for conflicts, deletions and appends, and " +
     'explains how to restore the files that a job has deleted or replaced.',

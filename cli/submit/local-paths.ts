@@ -26,6 +26,12 @@ export function statusOf(path: string): Stats | undefined {
   return attempt(() => statSync(path, { throwIfNoEntry: false }))
 }
 
+export function existingParent(path: string): string {
+  let parent = dirname(path)
+  while (parent !== '/' && !statusOf(parent)?.isDirectory()) parent = dirname(parent)
+  return parent
+}
+
 /** Returns the paths and all their ancestors. */
 export function withDirectoriesAbove(paths: Iterable<string>): Set<string> {
   const all = new Set<string>()

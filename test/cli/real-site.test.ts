@@ -102,7 +102,7 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   const quoted = await alice.run('quote', 'count.sh')
   assert.match(
     quoted.out,
-    /#GRID --out\n\nsbatch, .* whole directory.*\n\n2 tasks, each 1 core, .* at most 5m\n.*\n\* 1 {2}a\.example +now /,
+    /#GRID --out\n\nsbatch, .* job's directory.*\n\n2 tasks, each 1 core, .* at most 5m\n.*\n\* 1 {2}a\.example +now /,
   )
   const done = await alice.run('submit', '--fetch', 'results', 'count.sh')
   assert.equal(done.code, 0, done.err)

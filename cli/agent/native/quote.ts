@@ -17,6 +17,7 @@ import { openNativeRecords } from '../../batch/native/native-records.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 import { sendLayers } from '../../submit/plan/send-layers.ts'
+import { offeredBytes } from '../../submit/share/share-draft.ts'
 import { quoteSizes, siteDetails } from '../../submit/size-quote.ts'
 import { asSubmitted, planJob, type PlannedJob } from './snapshot.ts'
 import { isUsableBid, timeRequestOf, type openLimitSearch } from './time-limit.ts'
@@ -86,10 +87,11 @@ export async function quoteJob(
   }
   // A host may have the layers that were packed before. The round knows that, and decides again.
   const seconds = Math.min(...bids.map(({ transferSeconds = 0 }) => transferSeconds))
-  const ownSeconds = Math.floor((seconds * newBytes) / Math.max(1, sizeBytes))
+  const startBytes = newBytes - offeredBytes(planned.draft)
+  const ownSeconds = Math.floor((seconds * startBytes) / Math.max(1, sizeBytes))
   if (!arrivesLate(work, ownSeconds, terminal.nowEpochMs())) return useful
   await reportStay(job.context, work.job, { code: 'slow_transfer' })
-  const transfer = `${formatBytes(newBytes)} would take ${formatDuration(ownSeconds)} to transfer`
+  const transfer = `${formatBytes(startBytes)} would take ${formatDuration(ownSeconds)} to transfer`
   const waitSeconds = Math.ceil((work.expectedEpochMs! - terminal.nowEpochMs()) / 60_000) * 60
   const start = `it is expected to start here within ${formatDuration(Math.max(60, waitSeconds))}`
   return { kind: 'waits', reason: `its ${transfer}, and ${start}; with fewer files it could leave` }

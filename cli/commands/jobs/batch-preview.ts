@@ -26,7 +26,10 @@ import { attempt, statusOf } from '../../submit/local-paths.ts'
 import { hangingText } from '../../submit/notes.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 import { shareTable } from '../../submit/plan/share-table.ts'
+import { uncheckedLines } from '../../submit/plan/share-text.ts'
 import { scriptText } from '../../submit/script-text.ts'
+import { hasContent } from '../../submit/share/select-files.ts'
+import { offeredFiles } from '../../submit/share/share-draft.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 
 /** What is known of a job before its files are planned. */
@@ -124,19 +127,35 @@ async function sectionText(
     lines.push(stays ? 'it stays at this site' : 'it may leave, if another site accepts it')
     lines.push(checkText(handling))
     if (!showsFiles) return wrapped(lines)
-    return `${wrapped(lines)}${shareTable(context, planned)}\n${wrapped([directoryText(planned)])}`
+    return `${wrapped(lines)}${shareTable(context, planned)}\n${wrapped(directoryLines(planned))}`
   } catch (error) {
     if (!(error instanceof CommandFailure) || error.exitCode === exitCodes.unreachable) throw error
     const outcome = section.mayRunInPlace ? 'it stays at this site' : 'no preview'
     const label = error.code === 'software_pending' ? 'no preview yet' : outcome
     lines.push(`${label}: ${error.message.replaceAll(/\n\s*/g, '; ')}`)
-    if (showsFiles) lines.push('a batch job that leaves takes its whole directory')
+    if (showsFiles)
+      lines.push('a batch job that leaves gets the files that it uses from its directory')
     return wrapped(lines)
   }
 }
 
-function directoryText({ draft: { top, selection } }: JobShare): string {
-  const paths = [...selection.files.keys()].filter((path) => isInside(path, top)).toSorted()
+function directoryLines({ draft }: JobShare): string[] {
+  const { top, selection } = draft
+  const offered = offeredFiles(draft)
+  const paths = [...selection.files.keys()].filter(
+    (path) => isInside(path, top) && hasContent(selection, path),
+  )
+  const { onUse, atStart = [] } = Object.groupBy(paths.toSorted(), (path) =>
+    offered.has(path) ? 'onUse' : 'atStart',
+  )
+  return [
+    `sent from the job's directory: ${entriesText(top, atStart)}`,
+    ...(onUse ? [`sent only if the job opens it: ${entriesText(top, onUse)}`] : []),
+    ...uncheckedLines(draft),
+  ]
+}
+
+function entriesText(top: string, paths: readonly string[]): string {
   const entries = Map.groupBy(paths, (path) => relative(top, path).replace(/\/.*/s, '/'))
   const names = [...entries]
     .slice(0, entriesShown)
@@ -144,5 +163,5 @@ function directoryText({ draft: { top, selection } }: JobShare): string {
       name.endsWith('/') ? `${name} (${plural(length, 'file')})` : name,
     )
   const more = entries.size > entriesShown ? ` and ${entries.size - entriesShown} more` : ''
-  return `sent from the job's directory: ${names.join(', ') || 'nothing'}${more}`
+  return `${names.join(', ') || 'nothing'}${more}`
 }

@@ -180,7 +180,9 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     top,
     sends,
     listed: extra,
-    knownSupply: isHomeChosen ? undefined : supplyOf(request, { scan, top, ...rules }, listed),
+    knownSupply: isHomeChosen
+      ? undefined
+      : supplyOf({ ...request, declared }, { scan, top, ...rules }, listed),
     workTree: workTreeOf(scan, directory),
     storage: storageDirectories(terminal),
     ...sizeLimitsOf(terminal, policy),

@@ -14,7 +14,8 @@ import {
   systemDirectories,
 } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
-import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
+import { existingParent, isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
+import { isGitSettings } from '../secrets/git-settings.ts'
 import { markNamedInputs, markSiblings } from '../share/named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from '../share/path-uses.ts'
 import { addDatasetsAt, containsRoot, usableDatasets } from '../share/plan-datasets.ts'
@@ -231,7 +232,8 @@ function decide(planner: Planner, used: UsedPath): void {
 /** A job that probably reads a file with a token, such as a module that it imports, stays at its home. */
 function withholdsSecret(draft: Draft, used: UsedPath): boolean {
   const { path, uses, certainty, origin } = used
-  if (hasContent(draft.selection, path)) return false
+  const isCleaned = certainty === 'linked' && isGitSettings(draft.rules.home, path)
+  if (isCleaned || hasContent(draft.selection, path)) return false
   using inspection = draft.rules.inspect(path)
   const secret = inspection.secretOf(path)
   if (!secret) return false
@@ -266,12 +268,6 @@ function isBesideJob(draft: Draft, directory: string): boolean {
   return (
     above !== undefined && !draft.software.installations.some(({ path }) => isInside(path, above))
   )
-}
-
-function existingParent(path: string): string {
-  let parent = dirname(path)
-  while (parent !== '/' && !statusOf(parent)?.isDirectory()) parent = dirname(parent)
-  return parent
 }
 
 function addWritable(draft: Draft, { path, uses }: UsedPath, directory: string): void {

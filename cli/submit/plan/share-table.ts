@@ -3,22 +3,31 @@
 import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { printable, table } from '../../base/output.ts'
+import { hasContent } from '../share/select-files.ts'
 import type { JobShare } from './job-share.ts'
-import { datasetPaths, obstacleLines, obstacleText, sharedPaths, warningsOf } from './share-text.ts'
+import {
+  datasetPaths,
+  obstacleLines,
+  obstacleText,
+  privatePaths,
+  sharedPaths,
+  warningsOf,
+} from './share-text.ts'
 
 const rowsShown = 100
 
 export function shareJson(planned: JobShare) {
   const { draft, layers } = planned
-  const { omitted, withheld, files } = draft.selection
+  const { omitted, withheld } = draft.selection
   const large = withheld
-    .filter((path) => !files.has(path))
+    .filter((path) => !hasContent(draft.selection, path))
     .map((path) => ({ path, why: 'it is too large' }))
   return {
     paths: sharedPaths(planned),
     omitted: [
       ...datasetPaths(planned),
       ...omitted,
+      ...privatePaths(draft),
       ...large,
       ...layers.flatMap((layer) => layer.withheld),
     ],
@@ -30,18 +39,21 @@ export function shareJson(planned: JobShare) {
 export function shareTable({ terminal, style }: Context, planned: JobShare): string {
   const { paths, omitted, warnings } = shareJson(planned)
   const hasKind = paths.some(({ kind }) => kind !== '')
+  const hasOffers = paths.some(({ bytesOnUse }) => bytesOnUse)
   const rows = paths
     .slice(0, rowsShown)
-    .map(({ path, access, kind, files, bytes }) => [
+    .map(({ path, access, kind, files, bytes, bytesOnUse }) => [
       path,
       access,
       files + bytes > 0 ? formatBytes(bytes) : '',
+      ...(hasOffers ? [bytesOnUse ? formatBytes(bytesOnUse) : ''] : []),
       ...(hasKind ? [kind] : []),
     ])
   const columns = [
     { title: 'PATH' },
     { title: 'ACCESS' },
     { title: 'SIZE' },
+    ...(hasOffers ? [{ title: 'ONLY ON USE' }] : []),
     ...(hasKind ? [{ title: 'KIND' }] : []),
   ]
   const shown = table(columns, rows, { width: terminal.out.columns(), style, indent: 2 })

@@ -1,13 +1,14 @@
 // Describes what is sent with a job: in one line at submission, and as a list for `explain`.
 
-import { basename, relative } from 'node:path'
+import { basename, dirname, relative } from 'node:path'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
 import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
 import { credentialReason, credentialsNamedMax, isSentSetting } from '../share/private-paths.ts'
-import type { OmittedPath } from '../share/select-files.ts'
-import { isUnder, type Draft, type Obstacle } from '../share/share-draft.ts'
+import { hasContent, type OmittedPath } from '../share/select-files.ts'
+import { isUnder, offeredFiles, type Draft, type Obstacle } from '../share/share-draft.ts'
+import { privacyTexts, repositoryAbove } from '../share/supply.ts'
 import type { JobShare } from './job-share.ts'
 
 /** A path that a job's tasks see. */
@@ -19,23 +20,33 @@ interface SharedPath {
   readonly kind: string
   readonly files: number
   readonly bytes: number
+  /** [SUPPLY-1] The part of `bytes` that a host gets only if a task opens it. */
+  readonly bytesOnUse?: number
 }
 
 const pathsNamedMax = 4
 const linesMax = 10
+const mentionedBytesMin = 2 ** 20
 
 /** Returns the paths by size. That of a batch command's directory comes first. */
 export function sharedPaths({ draft, share, layers }: JobShare): SharedPath[] {
   const { top, selection, sends } = draft
   const parts = share.parts.filter(({ extent }) => extent !== 'empty').map(({ path }) => path)
   const own = sends === 'directory' ? [top] : []
-  const totals = new Map([...own, ...parts].map((path) => [path, { files: 0, bytes: 0 }]))
+  const totals = new Map(
+    [...own, ...parts].map((path) => [path, { files: 0, bytes: 0, bytesOnUse: 0 }]),
+  )
+  const offered = offeredFiles(draft)
   for (const [path, { size }] of selection.files) {
+    if (selection.stubs.has(path)) continue
     const owner = isUnder(path, own)
       ? top
       : [...ancestorsOf(path), path].find((one) => totals.has(one))
     const total = totals.get(owner ?? '')
-    if (total) Object.assign(total, { files: total.files + 1, bytes: total.bytes + Number(size) })
+    if (!total) continue
+    total.files++
+    total.bytes += Number(size)
+    total.bytesOnUse += offered.get(path) ?? 0
   }
   const writable = share.writable ?? []
   const copies = [...totals]
@@ -122,7 +133,9 @@ export function omissionLines({ draft, share, layers }: JobShare): string[] {
   )
   // Environments contain test keys and sockets that no job misses. `explain` lists those.
   omitted.push(...layers.flatMap((one) => (one.isSoftware ? [] : one.withheld)))
-  const unsent = withheld.filter((path) => !files.has(path) && !share.covered?.includes(path))
+  const unsent = withheld.filter(
+    (path) => !hasContent(draft.selection, path) && !share.covered?.includes(path),
+  )
   const named = listed([...new Set(unsent)].map((path) => shown(draft, path)))
   return [
     ...(unsent.length > 0
@@ -131,6 +144,29 @@ export function omissionLines({ draft, share, layers }: JobShare): string[] {
     ...limited(omitted.filter(({ why }) => why !== credentialReason).map(omissionText)),
     ...credentialLines(omitted),
   ]
+}
+
+/** [SUPPLY-1] Returns the paths of which a host gets only the names. A repository stands for its files. */
+export function privatePaths({ selection, supply, workTree }: Draft): OmittedPath[] {
+  const paths = new Map<string, string>()
+  for (const path of selection.directories)
+    if (supply?.privacyOf(path) === 'restricted') paths.set(path, privacyTexts.restricted)
+  for (const [path, privacy] of selection.stubs) {
+    if (privacy === 'restricted') paths.set(path, privacyTexts[privacy])
+    else if (privacy === 'work_tree') paths.set(workTree!, privacyTexts[privacy])
+    else if (privacy === 'repository')
+      paths.set(supply!.runsGit ? dirname(path) : repositoryAbove(path)!, privacyTexts[privacy])
+  }
+  return Array.from(paths, ([path, why]) => ({ path, why }))
+}
+
+/** Explains a failure that nothing else would, because no record shows what such a job has lacked. */
+export function uncheckedLines({ supply, top, sends }: Draft): string[] {
+  return sends === 'directory' && supply?.hasRecord === false && !supply.isNamed(top)
+    ? [
+        "a job that is not checked gets only the files that it names; to send its directory, add '#GRID --share .'",
+      ]
+    : []
 }
 
 export function credentialLines(omitted: readonly OmittedPath[]): string[] {
@@ -196,12 +232,14 @@ function summaryLine(planned: JobShare): string[] {
       `this site's ${[...kinds].join(' and ')} (${formatBytes(siteBytes)})`,
     )
   const bytes = sent.reduce((sum, one) => sum + one.bytes, siteBytes)
+  const onUse = sent.reduce((sum, { bytesOnUse = 0 }) => sum + bytesOnUse, 0)
   const parts = [
     ...(names.length > 0
       ? [
           `${draft.obstacles.length > 0 ? 'using' : 'sharing'} ${formatBytes(bytes)}: ${listed(names)}`,
         ]
       : []),
+    ...(onUse >= mentionedBytesMin ? [`${formatBytes(onUse)} of that only on use`] : []),
     ...(results.length > 0
       ? [`results also return to ${listed(results.map((path) => shown(draft, path)))}`]
       : []),

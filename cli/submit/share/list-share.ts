@@ -1,7 +1,7 @@
 // Hashes the selected files of a share, and builds the job's tree from them. A growing file is read
 // up to its current length. The attributes of each file state its class [SUPPLY-1].
 
-import { lstatSync, type BigIntStats } from 'node:fs'
+import { lstatSync, readFileSync, type BigIntStats } from 'node:fs'
 import { dirname } from 'node:path'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -20,7 +20,8 @@ import { absolutePathOf, ancestorsOf, treePathOf } from '../../../protocol/rules
 import { liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
-import { withDirectoriesAbove } from '../local-paths.ts'
+import { attempt, withDirectoriesAbove } from '../local-paths.ts'
+import { isGitSettings, withoutCredentials } from '../secrets/git-settings.ts'
 import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
 import { linksOf } from './link-texts.ts'
 import { listingOrder } from './listing-order.ts'
@@ -72,6 +73,7 @@ export async function listShare(
   const { listed = [], stubs = [] } = Object.groupBy(selection.files, ([path]) =>
     truncated.includes(path) ? 'truncated' : selection.stubs.has(path) ? 'stubs' : 'listed',
   )
+  const isDeclared = (path: string): boolean => share.declared?.includes(path) ?? false
   const offerOf = openOffers(listed, selector.supply)
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
@@ -86,6 +88,11 @@ export async function listShare(
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
     signal?.throwIfAborted()
     const name = nameOf(path)
+    if (name !== undefined && isGitSettings(selector.rules.home, path) && !isDeclared(path)) {
+      const content = attempt(() => withoutCredentials(readFileSync(path)))
+      const file = treeFileOf({ name, path, hashes: [], stats: listedStats }, chunks)
+      return void (content && files.push({ ...file, ...inMemory(content, chunks) }))
+    }
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache, onBytes))
     if (!hashed) return
     const file = treeFileOf({ name, path, ...hashed }, chunks)
@@ -96,15 +103,8 @@ export async function listShare(
   const order = share.orderedLayers && listingOrder(share, selection, { ...selector, terminal })
   // The file is also sent without entries, because the job may inherit some.
   if (order !== undefined) generated.set(`${share.root}/${listingOrderName}`, order)
-  for (const [path, text] of generated) {
-    const [whole, hashes]: [Buffer, Hash[]] = [Buffer.from(text), []]
-    for (let at = 0; at < whole.length; at += limits.chunkBytes) {
-      const content = whole.subarray(at, at + limits.chunkBytes)
-      hashes.push(sha256Hex(content))
-      chunks.set(hashes.at(-1)!, { kind: 'memory', content })
-    }
-    files.push({ path: nameOf(path)!, executable: 0, sizeBytes: whole.length, chunks: hashes })
-  }
+  for (const [path, text] of generated)
+    files.push({ path: nameOf(path)!, executable: 0, ...inMemory(Buffer.from(text), chunks) })
   const links = linksOf(share, selection).flatMap(({ path, target }) => {
     const name = nameOf(path)
     const status = lstatSync(path, { throwIfNoEntry: false, bigint: true })
@@ -137,6 +137,19 @@ export async function listShare(
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }
+}
+
+function inMemory(
+  whole: Buffer,
+  chunks: Map<Hash, ChunkLocation>,
+): Pick<ManifestFile, 'sizeBytes' | 'chunks'> {
+  const hashes: Hash[] = []
+  for (let at = 0; at < whole.length; at += limits.chunkBytes) {
+    const content = whole.subarray(at, at + limits.chunkBytes)
+    hashes.push(sha256Hex(content))
+    chunks.set(hashes.at(-1)!, { kind: 'memory', content })
+  }
+  return { sizeBytes: whole.length, chunks: hashes }
 }
 
 /** The owners are numbered, because a host needs only to tell them apart. */

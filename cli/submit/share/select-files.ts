@@ -15,6 +15,7 @@ import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { readLink, type FoundLink } from '../links.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
+import { isGitSettings } from '../secrets/git-settings.ts'
 import { isMissingFile } from './file-hashes.ts'
 import { isHarmless } from './harmless-paths.ts'
 import type { PathRules } from './path-rules.ts'
@@ -150,7 +151,8 @@ function removeSecrets({ found, rules, root }: Walk): void {
   using inspection = rules.inspect(root)
   const links = new Set([...found.links.keys()].map((path) => path.slice(root.length + 1)))
   for (const [path, status] of found.files) {
-    if (found.stubs.has(path)) continue
+    // The listing removes the credentials from git's settings.
+    if (found.stubs.has(path) || (path === root && isGitSettings(rules.home, path))) continue
     const isCopy = links.size > 0 && isLinked(path.slice(root.length + 1), links)
     if (!inspection.secretOf(isCopy ? resolveLinks(path).real : path, status)) continue
     found.files.delete(path)
@@ -220,7 +222,7 @@ function addSmallEntries(walk: Walk): void {
 }
 
 /** Turns the other files into stubs. Those that the job is known to read come first. */
-function keepSmallest({ found, supply, rules }: Walk, bytesMax: number): void {
+function keepSmallest({ found, supply, rules, root }: Walk, bytesMax: number): void {
   const files = [...found.files]
     .filter(([path]) => !found.stubs.has(path))
     .map(([path, { size }]) => ({ path, size: Number(size), rank: supply?.isNamed(path) ? 0 : 1 }))
@@ -230,6 +232,9 @@ function keepSmallest({ found, supply, rules }: Walk, bytesMax: number): void {
     else if (isHarmless(path, rules.home)) found.files.delete(path)
     else found.stubs.set(path, 'large')
   }
+  const large = [...found.stubs].flatMap(([path, privacy]) => (privacy === 'large' ? path : []))
+  const entryOf = (path: string): string => `${root}/${path.slice(root.length + 1).split('/')[0]}`
+  found.withheld.push(...new Set(large.map(entryOf)))
 }
 
 /** Adds directories without their files, breadth first, because a job may write into them. */

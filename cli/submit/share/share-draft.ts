@@ -136,6 +136,20 @@ export function add(draft: Draft, part: Part): Selection | undefined {
   return added
 }
 
+/** [SUPPLY-1] Returns the selected files that a host gets only if a task opens them. */
+export function offeredFiles({ selection, supply }: Draft): Map<string, number> {
+  const offered = new Map<string, number>()
+  for (const [path, { size }] of supply?.hasRecord ? selection.files : [])
+    if (!selection.stubs.has(path) && !supply!.isNamed(path)) offered.set(path, Number(size))
+  return offered
+}
+
+export function offeredBytes(draft: Draft): number {
+  return offeredFiles(draft)
+    .values()
+    .reduce((sum, size) => sum + size, 0)
+}
+
 export function isCovered({ covered }: Draft, path: string): boolean {
   return [...covered].some((one) => isInside(path, one))
 }

@@ -217,12 +217,9 @@ t(
     )
     const { err, out } = await work.submit(
       'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size 2>/dev/null | cut -f1',
-      '',
-      79,
     )
     assert.match(err, /too large to send, except for the files that the job names: results\n/)
-    assert.match(out, /^2\n3\ngridnode: .* because it needed ~\/large\/results\/[ab]\.bam, /)
-    await work.run(/gridnode job apply \d+/.exec(out)![0])
+    assert.equal(out, '2\n20483\n')
     await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
     // The job account of the home cannot read the user's files either.
     const refused = await project('large').attempt(`sbatch --wrap 'cat results/*.bam'`)

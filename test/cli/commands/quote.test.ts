@@ -158,7 +158,7 @@ t('--all lists the files that only a batch command would send', async (ctx) => {
     writeFileSync(join(cwd, 'job.sh'), `#!/bin/sh\n${directive}\ntrue\n`)
     const shown = async (...args: string[]) =>
       (await run(ctx, ['quote', '--dir', directory, ...args, 'job.sh'], { cwd })).out
-    assert.match(await shown(), 'also send the whole directory')
+    assert.match(await shown(), "also offer the job's directory")
     assert.match(await shown('--all'), "sent from the job's directory: diary, job.sh\n")
   }
 })

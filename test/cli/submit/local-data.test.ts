@@ -147,12 +147,12 @@ local(
     const job = script('#SBATCH --container-image=./x.sqsh', '#GRID --each *.fq --in data:genomes')
     const image = 'hsqs'.padEnd(96, '\0')
     put(rig, {
-      '.gridnodeignore': '',
       'sub/a.fq': 'a',
       'sub/b.fq': 'b',
       'sub/j.sh': job,
       'sub/x.sqsh': image,
     })
+    rig.env['GRIDNODE_SHARE'] = '.'
     const ran = await rig.call('slurm/sbatch', '-D', 'sub', 'sub/j.sh')
     assert.equal([ran.code, ran.err], [0, `gridnode: ${uncheckedImage}`])
     assert.equal(rig.job().body['tasks'], '0-1')

@@ -266,9 +266,10 @@ function withheldText(path: string, job: SentJob, advises: boolean): string {
   const entry = repositoryAbove(path) ?? (privacy === 'work_tree' ? tree! : path)
   // A host must not be able to suggest that a user send a key.
   if (!advises || nameable(entry) !== entry || rules.privacyOf(path)) return what
-  const word = isInside(entry, dirname(top))
-    ? printable(shellWord(relative(record.directory ?? top, entry) || '.'))
-    : shownPath(entry, rules.home, shellWord)
+  const word =
+    repositoryAbove(path) && isInside(top, dirname(entry))
+      ? printable(shellWord(relative(record.directory ?? top, entry) || '.'))
+      : shownPath(entry, rules.home, shellWord)
   return `${what}; to send it, add '#GRID --share ${word}'`
 }
 

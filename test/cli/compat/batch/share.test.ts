@@ -219,10 +219,10 @@ t('no result is written outside the directory, by its path or through a link', a
 })
 
 t(
-  'a job with --chdir to a subdirectory starts there, and the whole submit directory is sent',
+  'a job with --chdir to a subdirectory starts there, and gets the directory that --share names',
   async (ctx) => {
     const rig = await openUncheckedRig(ctx)
-    put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
+    put(rig, { data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
     await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
     const { body } = rig.job()
     assert.equal([body['seen_at'], 'data' in sent(rig)], [rig.cwd, true])

@@ -73,7 +73,7 @@ function digest(text: string): string {
 /** The rig's results have no record, so only those of a declared job are applied. */
 export async function openUncheckedRig(...args: Parameters<typeof openRig>): Promise<Rig> {
   const rig = await openRig(...args)
-  rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+  Object.assign(rig.env, { GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' })
   return rig
 }
 
@@ -256,16 +256,22 @@ export function linksSent(rig: Rig): Manifest['links'] {
     ?.links
 }
 
-/** Returns the user's files in a tree, without those that describe them. */
+/** Returns the user's files in a tree, with their attributes. */
 export function sentFiles(rig: Rig, tree = String(rig.job().body['inputs'])): Manifest['files'] {
-  const { files } = sentManifest(rig, tree)
-  return files.filter(({ path }) => path !== attributesName && path !== listingOrderName)
+  const all = sentManifest(rig, tree).files
+  const files = all.filter(({ path }) => path !== attributesName)
+  const { chunks = [] } = all.find(({ path }) => path === attributesName) ?? {}
+  const bytes = Buffer.concat(chunks.map((hash) => rig.node.chunks.get(hash)!))
+  const attributes = decodeAttributes(bytes, files)?.files
+  return files
+    .map((file, at) => ({ ...file, ...attributes?.[at] }))
+    .filter(({ path }) => path !== listingOrderName)
 }
 
 /** Returns the paths and contents of the files that were sent. */
 export function sent(rig: Rig, tree?: string): Files {
   const { chunks } = rig.node
-  const files = sentFiles(rig, tree)
+  const files = sentFiles(rig, tree).filter(({ withheldBytes }) => !withheldBytes)
   return Object.fromEntries(
     files.map((file) => [
       file.path,

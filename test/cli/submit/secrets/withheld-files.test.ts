@@ -24,10 +24,13 @@ function packedFiles({ archive }: Bench): string[] {
     .toSorted()
 }
 
+/** The files of a repository are offered only to a job that runs git. */
+const git = 'cd / && git status'
+
 for (const [route, directory, command, ...args] of [
-  ['the batch directory', '~/job', 'sbatch', '--wrap', 'true'],
+  ['the batch directory', '~/job', 'sbatch', '--wrap', git],
   ['an --in directory', '~/job/d', 'submit', '--in', 'd', '--', 'true'],
-  ['a root', '@/scratch/d', 'sbatch', '--wrap', 'tool @/scratch/d'],
+  ['a root', '@/scratch/d', 'sbatch', '--wrap', `tool @/scratch/d; ${git}`],
   ['a layer', '~/d', 'submit', '--share', '~/d,readonly', '--', 'true'],
 ] as const) {
   t(`exactly the files with a secret are withheld from ${route}, and are named`, async (ctx) => {
@@ -40,15 +43,6 @@ for (const [route, directory, command, ...args] of [
       Object.keys(below(directory, secretFiles)).filter((one) => !words.includes(one)),
       [],
     )
-  })
-
-  t(`what git ignores in ${route} is named, unless the job runs at its home`, async (ctx) => {
-    const layout = { '.gitignore': 'private/\n*.pyc\n', 'private/a': '', 'a.pyc': '', b: '' }
-    const bench = await shareBench(ctx, below(directory, layout))
-    const { err } = await bench.submit(command, ...args)
-    assert.match(err, /ignored by git, but sent with the job: \S*private\/(;|$)/m)
-    if (command !== 'submit') return
-    assert.ok(!(await bench.submit(command, '--place', 'home', ...args)).err.includes('git'))
   })
 }
 
@@ -87,6 +81,8 @@ t("only a Parsl worker gets its run's keys, and no other credential", async (ctx
     ...below('~/job/001', { ...keys, 'other.key_secret': key }),
     '~/job/002/client.key_secret': '-> ../001/other.key_secret',
   })
+  // These are the modes that Parsl sets.
+  execFileSync('chmod', ['-R', 'go=', bench.absolute('~/job/001')])
   const sent = async (program: string, run: string) => {
     const command = `${program} --cert_dir ${bench.absolute(`~/job/${run}`)}`
     return (await bench.wrap(`work() { ${command}; }; for n in $(seq 2); do work & done`)).files

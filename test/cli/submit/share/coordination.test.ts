@@ -49,29 +49,33 @@ t('a job that gets a copy anyway has a warning', async (ctx) => {
   assert.match((await inPlace.submit('sbatch', array, 'job.sh')).err, warning)
 })
 
-t('a directory that is too large stays in place, unless the inputs are declared', async (ctx) => {
-  const big = 'x'.repeat(4096)
-  const placeOf = async (files: Record<string, string>, script: string, policy: object) => {
-    const bench = await shareBench(
-      ctx,
-      { '~/job/in': '', '~/job/job.sh': script, ...files },
-      policy,
+t(
+  'an unchecked job stays if its directory is too large, unless it lists its inputs',
+  async (ctx) => {
+    const big = 'x'.repeat(4096)
+    const placeOf = async (files: Record<string, string>, script: string, policy: object) => {
+      const bench = await shareBench(
+        ctx,
+        { '~/job/in': '', '~/job/job.sh': script, ...files },
+        policy,
+      )
+      const env = { GRIDNODE_SHARE_BYTES: '2KiB', GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' }
+      Object.assign(bench.rig.env, env)
+      return (await bench.submit('sbatch', 'job.sh')).place
+    }
+    const [plain, declaring] = ['#!/bin/sh\ncat in\n', '#!/bin/sh\n#GRID --in in\ncat in\n']
+    const inPlace = { inPlace: true }
+    assert.equal(
+      [
+        await placeOf({ '~/job/data/a': big }, plain, inPlace),
+        await placeOf({ '@/scratch/raw/a': big, '~/job/data': '-> @/scratch/raw' }, plain, inPlace),
+        await placeOf({ '~/job/data/a': big }, declaring, inPlace),
+        await placeOf({ '~/job/data/a': big }, plain, {}),
+      ],
+      ['home', 'home', 'anywhere', 'anywhere'],
     )
-    bench.rig.env['GRIDNODE_SHARE_BYTES'] = '2KiB'
-    return (await bench.submit('sbatch', 'job.sh')).place
-  }
-  const [plain, declaring] = ['#!/bin/sh\ncat in\n', '#!/bin/sh\n#GRID --in in\ncat in\n']
-  const inPlace = { inPlace: true }
-  assert.equal(
-    [
-      await placeOf({ '~/job/data/a': big }, plain, inPlace),
-      await placeOf({ '@/scratch/raw/a': big, '~/job/data': '-> @/scratch/raw' }, plain, inPlace),
-      await placeOf({ '~/job/data/a': big }, declaring, inPlace),
-      await placeOf({ '~/job/data/a': big }, plain, {}),
-    ],
-    ['home', 'home', 'anywhere', 'anywhere'],
-  )
-})
+  },
+)
 
 t('a workflow manager stays only if it submits to the scheduler', async (ctx) => {
   const files = {

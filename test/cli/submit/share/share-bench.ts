@@ -7,9 +7,11 @@ import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { zstdDecompressSync } from 'node:zlib'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
+import { isStub } from '../../../../protocol/rules/jobs/file-attributes.ts'
+import type { ManifestFile } from '../../../../protocol/rules/jobs/manifest.ts'
 import { absolutePathOf, isArchivePath, type Roots } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, type Context } from '../../../harness.ts'
-import { openRig, sent, sentFiles } from '../../compat/batch/submit-rig.ts'
+import { openRig, sentFiles } from '../../compat/batch/submit-rig.ts'
 import { run } from '../../fixture-node.ts'
 import { writeFiles } from '../data-bench.ts'
 import type { Layout } from '../software/software-bench.ts'
@@ -83,13 +85,27 @@ export async function shareBench(
     assert.equal(code, 0, err)
     const { body } = rig.job()
     const roots = body['roots'] ? mapped(body['roots'] as Roots, short) : undefined
-    const files = Object.keys(body['inputs'] === '' ? {} : sent(rig))
-      .filter((path) => !isArchivePath(path))
-      .map((path) => short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, path)))
+    const tree = (body['inputs'] === '' ? [] : sentFiles(rig))
+      .filter(({ path }) => !isArchivePath(path))
+      .map((file) => ({
+        ...file,
+        path: short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, file.path)),
+      }))
+    const pathsOf = (test: (file: ManifestFile) => unknown): string[] =>
+      tree.flatMap((file) => (test(file) ? file.path : [])).toSorted()
+    const files = pathsOf(({ withheldBytes }) => !withheldBytes)
+    const classes = {
+      named: pathsOf((file) => !isStub(file)),
+      offered: pathsOf(({ offeredBy }) => offeredBy),
+      withheld: pathsOf(({ withheldBytes }) => withheldBytes),
+    }
     // git searches upward, so a layout without its own repository would send that of the checkout.
-    assert.ok(!files.includes(join(checkout, '.git/HEAD')), 'the layout needs a repository')
+    assert.ok(
+      !tree.some(({ path }) => path === join(checkout, 'package.json')),
+      'the layout needs a repository',
+    )
     const layers = roots?.layers.map(({ path }) => path).toSorted() ?? []
-    return { err, roots, layers, files: files.toSorted(), place: body['place'] }
+    return { err, roots, layers, files, classes, tree, place: body['place'] }
   }
   return {
     rig,
