@@ -3,9 +3,11 @@
 //
 // Invariant: no task starts in the real directory while a command or the agent works there.
 
+import { lstatSync } from 'node:fs'
 import { basename } from 'node:path'
 import { openClient } from '../../cli/base/client.ts'
 import { taskRanges } from '../../cli/jobs/task-rows.ts'
+import { readableEntries } from '../../cli/submit/share/select-files.ts'
 import type { BatchRow } from '../../protocol/api/batch.ts'
 import { rangesHave } from '../../protocol/base/ranges.ts'
 import type { Agent } from './agent.ts'
@@ -64,7 +66,18 @@ export function asUser<Result>(session: Session, work: () => Promise<Result>): P
 
 export function slurm(session: Session, name: string, ...args: string[]) {
   const words = ['compat', '--as', `slurm/${name}`, '--', ...args]
-  return asUser(session, () => session.site.command(words, session.place))
+  const { site, place } = session
+  const shared = name === 'sbatch' && { GRIDNODE_SHARE: restrictedIn(place.cwd).join(':') }
+  return asUser(session, () => site.command(words, { ...place, env: { ...place.env, ...shared } }))
+}
+
+/** [SUPPLY-1] The user shares these, because a script that decodes its paths could not use them. */
+function restrictedIn(directory: string): string[] {
+  return readableEntries(directory, Infinity).flatMap((entry) => {
+    const path = `${directory}/${entry.name}`
+    if ((lstatSync(path).mode & 0o044) !== 0o044) return path
+    return entry.isDirectory() ? restrictedIn(path) : []
+  })
 }
 
 export async function submit(session: Session, job: Job, pause?: Pause): Promise<Submitted> {

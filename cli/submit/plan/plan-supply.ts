@@ -10,7 +10,6 @@ import { hasContent } from '../share/select-files.ts'
 import type { Draft, PlanRequest } from '../share/share-draft.ts'
 import { repositoryAbove, type Supply } from '../share/supply.ts'
 import type { ShareRequest } from './job-share.ts'
-import { gitCommandOf } from './scan-work.ts'
 
 /** @param listed all entries of `--share` */
 export function supplyOf(
@@ -35,7 +34,9 @@ export function supplyOf(
     declared: entries.filter((path) => !isInside(directory, path)),
     expected: entries.filter((path) => isInside(directory, path) && isInside(path, top)),
     umask: umask === undefined ? ownUmask() : Number.parseInt(umask, 8),
-    runsGit: gitCommandOf(scan) !== undefined,
+    runsGit: scan.commands.some(
+      ({ words: [name, verb = ''] }) => name === 'git' && !/^(init|--version)$/.test(verb),
+    ),
     hasRecord: handling.unchecked === undefined && !isUnchecked,
   }
 }

@@ -146,7 +146,7 @@ function scanWork(
 }
 
 /** Returns the first command that uses a repository. */
-export function gitCommandOf({ commands }: Scan): ScannedCommand | undefined {
+function gitCommandOf({ commands }: Scan): ScannedCommand | undefined {
   return commands.find(
     ({ words }) => words[0] === 'git' && !/^(clone|init|--version)$/.test(words[1] ?? ''),
   )

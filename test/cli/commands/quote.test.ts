@@ -159,7 +159,10 @@ t('--all lists the files that only a batch command would send', async (ctx) => {
     const shown = async (...args: string[]) =>
       (await run(ctx, ['quote', '--dir', directory, ...args, 'job.sh'], { cwd })).out
     assert.match(await shown(), "also offer the job's directory")
-    assert.match(await shown('--all'), "sent from the job's directory: diary, job.sh\n")
+    assert.match(
+      await shown('--all'),
+      'directory: nothing\nsent only if the job opens it: diary, job.sh\n',
+    )
   }
 })
 

@@ -21,7 +21,8 @@ export interface State {
 }
 
 export const casesDirectory = 'cases'
-const mode = 0o750
+/** Others may read, because a file would otherwise be private. */
+const mode = 0o754
 /** calls.c prints a time exactly if it is as old as this one. */
 const changeSeconds = 1_550_000_000
 const sample =

@@ -57,7 +57,7 @@ t('[MISS-3] a job examines and copies a repository with caches and earlier outpu
   })
   run(here, ['git', 'init', '-q'])
   const script = `set -e; ls -lA . sub >/dev/null; find . -name '*.csv'; cp -r . /tmp/copy; cat /tmp/copy/slurm-*`
-  const id = sbatch(here, '--wrap', script)
+  const id = sbatch({ ...here, env: { ...here.env, GRIDNODE_SHARE: '.git' } }, '--wrap', script)
   const row = await copiedBack(id)
   assert.equal(
     [row.state, read(here, `slurm-${id}.out`).split('\n').toSorted()],

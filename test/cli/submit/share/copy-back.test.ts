@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { rootsDirectory } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, suite } from '../../../harness.ts'
+import { sent as sentTexts } from '../../compat/batch/submit-rig.ts'
 import { venv } from '../software/software-bench.ts'
 import { shareBench } from './share-bench.ts'
 
@@ -140,13 +141,15 @@ t(
   },
 )
 
-t("git's settings are sent to a job that may run it, unless they have a login", async (ctx) => {
+t("git's settings are sent to a job that may run it, without their logins", async (ctx) => {
   const name = '[user]\n\tname = Ada\n[credential]\n\thelper = store\n'
   const sentBy = async (script: string, files: Record<string, string>) => {
     const repository = { '~/job/.git/HEAD': 'ref: refs/heads/main\n' }
-    const { wrap } = await shareBench(ctx, { ...repository, '~/.gitconfig': name, ...files })
+    const { wrap, rig } = await shareBench(ctx, { ...repository, '~/.gitconfig': name, ...files })
     const { files: sent, place } = await wrap(script)
     assert.ok(place !== 'home')
+    const [, text] = Object.entries(sentTexts(rig)).find(([path]) => path.endsWith('.gitconfig'))!
+    assert.equal(text.replace('[sendemail]', '').replace('[http]', '').trim(), name.trim())
     return sent.filter((path) => path.startsWith('~/.'))
   }
   assert.equal(await sentBy('git describe', { '~/.config/git/ignore': 'a\n' }), [
@@ -158,5 +161,9 @@ t("git's settings are sent to a job that may run it, unless they have a login", 
     '[http]\n\textraHeader = Cookie: a\n',
     '[url "https://abc@example.org/"]\n\tinsteadOf = x:\n',
   ])
-    assert.equal(await sentBy('git describe', { '~/.gitconfig': name + login }), [], login)
+    assert.equal(
+      await sentBy('git describe', { '~/.gitconfig': name + login }),
+      ['~/.gitconfig'],
+      login,
+    )
 })

@@ -260,7 +260,7 @@ t('[SUPPLY-1] a job without a record gets only what it names or declares', async
 })
 
 t('[SUPPLY-1] a job that can run only at its home gets all of its files', async (ctx) => {
-  const bench = await privateBench(ctx, { '~/job/home.sh': '#!/bin/sh\n#GRID --sites home\n' })
+  const bench = await privateBench(ctx, { '~/job/home.sh': '#!/bin/sh\n#GRID --place home\n' })
   for (const { place, classes } of [
     await bench.submit('sbatch', 'home.sh'),
     await bench.wrap('cat ~daemon/a'),
