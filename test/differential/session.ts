@@ -67,7 +67,10 @@ export function asUser<Result>(session: Session, work: () => Promise<Result>): P
 export function slurm(session: Session, name: string, ...args: string[]) {
   const words = ['compat', '--as', `slurm/${name}`, '--', ...args]
   const { site, place } = session
-  const shared = name === 'sbatch' && { GRIDNODE_SHARE: restrictedIn(place.cwd).join(':') }
+  // Colons separate the entries, but a variable in one is expanded afterward.
+  const paths = name === 'sbatch' ? restrictedIn(place.cwd) : []
+  const entries = paths.map((path) => path.replaceAll(':', '${COLON}'))
+  const shared = { GRIDNODE_SHARE: entries.join(':'), COLON: ':' }
   return asUser(session, () => site.command(words, { ...place, env: { ...place.env, ...shared } }))
 }
 

@@ -111,7 +111,7 @@ CASE(rmdir, "", WRITES, unlink(PATH "/" ENTRY); CALL(PATH))
 
 // Attributes.
 CASE(fchmodat, "", WRITES, CALL(AT_FDCWD, PATH, 0700))
-CASE(fchmodat, "same", WRITES, CALL(AT_FDCWD, PATH, 0750))
+CASE(fchmodat, "same", WRITES, CALL(AT_FDCWD, PATH, 0754))
 CASE(fchmodat, "special", FOREIGN, CALL(AT_FDCWD, PATH, 02750))
 CASE(fchmodat2, "nofollow", WRITES, CALL(AT_FDCWD, PATH, 0755, AT_SYMLINK_NOFOLLOW))
 CASE(chmod, "", WRITES, CALL(PATH, 0777))
