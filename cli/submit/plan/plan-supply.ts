@@ -2,6 +2,7 @@
 
 import { dirname } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
@@ -9,11 +10,17 @@ import { usedPath, type UsedPath } from '../share/path-uses.ts'
 import { hasContent } from '../share/select-files.ts'
 import type { Draft, PlanRequest } from '../share/share-draft.ts'
 import { repositoryAbove, type Supply } from '../share/supply.ts'
-import type { ShareRequest } from './job-share.ts'
+
+interface Job extends Pick<PlanRequest, 'sends' | 'handling'> {
+  readonly directory: string
+  readonly options: JobOptions
+  readonly declared: readonly string[]
+  readonly isUnchecked?: boolean
+}
 
 /** @param listed all entries of `--share` */
 export function supplyOf(
-  { directory, sends, options, handling, declared = [], isUnchecked }: ShareRequest,
+  { directory, sends, options, handling, declared, isUnchecked }: Job,
   { scan, top, home }: { readonly scan: Scan; readonly top: string; readonly home: string },
   listed: PlanRequest['listed'],
 ): Supply {
@@ -30,7 +37,7 @@ export function supplyOf(
   const umask = options.facts?.process?.umask
   return {
     named: [...withDirectoriesAbove([directory])].filter((path) => isInside(path, top)),
-    // Whoever shares the job's whole directory has not chosen its private entries.
+    // A user who shares the job's whole directory has not chosen its private entries.
     declared: entries.filter((path) => !isInside(directory, path)),
     expected: entries.filter((path) => isInside(directory, path) && isInside(path, top)),
     umask: umask === undefined ? ownUmask() : Number.parseInt(umask, 8),

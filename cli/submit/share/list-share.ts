@@ -91,7 +91,8 @@ export async function listShare(
     if (name !== undefined && isGitSettings(selector.rules.home, path) && !isDeclared(path)) {
       const content = attempt(() => withoutCredentials(readFileSync(path)))
       const file = treeFileOf({ name, path, hashes: [], stats: listedStats }, chunks)
-      return void (content && files.push({ ...file, ...inMemory(content, chunks) }))
+      if (content) files.push({ ...file, ...inMemory(content, chunks) })
+      return
     }
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache, onBytes))
     if (!hashed) return

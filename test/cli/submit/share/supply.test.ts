@@ -159,7 +159,7 @@ t(
   },
 )
 
-t('[SUPPLY-1] neither the umask nor a default ACL makes a file private', async (ctx) => {
+t('[SUPPLY-1] a file is not private because of the umask or a default ACL', async (ctx) => {
   const bench = await privateBench(ctx, {})
   const acl = bench.absolute('~/job/acl')
   mkdirSync(acl)
@@ -365,7 +365,7 @@ t("[SUPPLY-10] git's settings travel without their credentials", async (ctx) => 
     `[sendemail]\n\tsmtpPass = winter\\\nsummer\n\tfrom = b\n[core]\n\tabbrev = 12\n`
   const bench = await shareBench(ctx, { '~/.gitconfig': settings, '~/job/.git/HEAD': 'x' })
   await bench.wrap('git status')
-  const [, text = ''] = Object.entries(sent(bench.rig)).find(([path]) => /config$/.test(path))!
+  const [, text = ''] = Object.entries(sent(bench.rig)).find(([path]) => path.endsWith('config'))!
   const list = execFileSync('git', ['config', '-f', '-', '-l'], { input: text, encoding: 'utf8' })
   assert.equal(
     [list, text.length],
