@@ -365,7 +365,7 @@ t("[SUPPLY-10] git's settings travel without their credentials", async (ctx) => 
     `[sendemail]\n\tsmtpPass = winter\\\nsummer\n\tfrom = b\n[core]\n\tabbrev = 12\n`
   const bench = await shareBench(ctx, { '~/.gitconfig': settings, '~/job/.git/HEAD': 'x' })
   await bench.wrap('git status')
-  const [, text = ''] = Object.entries(sent(bench.rig)).find(([path]) => path.endsWith('config'))!
+  const [, text] = Object.entries(sent(bench.rig)).find(([path]) => path.endsWith('config'))!
   const list = execFileSync('git', ['config', '-f', '-', '-l'], { input: text, encoding: 'utf8' })
   assert.equal(
     [list, text.length],
