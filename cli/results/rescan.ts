@@ -6,6 +6,7 @@
 // files. The user is notified of a rescan that fails.
 
 import { inParallel } from '../../node/system/parallel.ts'
+import { withheldDigest } from '../../protocol/api/batch.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, hasCode } from '../base/failure.ts'
@@ -20,7 +21,6 @@ import { uploadSnapshot } from '../submit/upload.ts'
 import { isSettled } from './lost-records.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
-import { withheldDigest } from './tree-entries.ts'
 
 /** Time that a program has after submission to write the job's files. */
 export const rescanDelayMs = 1_000

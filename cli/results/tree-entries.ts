@@ -3,7 +3,7 @@
 
 import { readlinkSync, type Stats } from 'node:fs'
 import { dirname, isAbsolute } from 'node:path'
-import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import { withheldDigest, type ResultTree, type TreeListing } from '../../protocol/api/batch.ts'
 import {
   attributesName,
   epochUsOf,
@@ -18,9 +18,6 @@ import { digestNow } from '../submit/share/file-hashes.ts'
 import type { Destination } from '../submit/share/share.ts'
 import type { ResultFile } from './download-results.ts'
 import { safePath, statusOf } from './result-paths.ts'
-
-/** [SUPPLY-8] Stands for the digest of a private input, which is identified by its size and time. */
-export const withheldDigest = 'withheld'
 
 /** A file as the task received it. A stored listing may lack the size and the mode. */
 export interface SentFile {

@@ -63,6 +63,7 @@ export function nameUsed(draft: Draft, used: UsedPath, isStorage: (path: string)
   if (!supply || isIncidental || isWorkTree || (uses.size === 1 && uses.has('parent'))) return
   // A step lists its inputs, so a pattern of its workflow matches the files of other steps.
   if (certainty === 'matched' && scan.declaresInputs && supply.hasRecord) return
+  if (used.isListed && supply.hasRecord) return
   const status = statusOf(path)
   if (status && !status.isDirectory()) {
     if (certainty !== 'linked' || software.settings?.some((one) => resolveLinks(one).real === path))

@@ -17,6 +17,7 @@ import { isOwn, mayAccess } from '../local-paths.ts'
 import type { PathRules } from './path-rules.ts'
 import { credentialReason } from './private-paths.ts'
 import { readableEntries, type OmittedPath } from './select-files.ts'
+import { repositoryAbove } from './supply.ts'
 
 export interface LayerRequest {
   /** The real path. */
@@ -151,7 +152,9 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
       isRestricted ||= !isOwn(status)
     }
     add(path, status)
-    const isEmpty = isOmitted || omitted.includes(path)
+    // [SUPPLY-1] A package that is installed from its sources has their history.
+    const isHistory = path !== top && repositoryAbove(path) === path && !rules.isDeclared(path)
+    const isEmpty = isOmitted || isHistory || omitted.includes(path)
     if (!status.isDirectory() || nested.includes(path) || (isEmpty && !mountPoints.has(path)))
       return
     const entries = readableEntries(path, entriesMax).filter((one) => !isEmpty || one.isDirectory())

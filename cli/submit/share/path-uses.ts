@@ -31,6 +31,7 @@ export interface UsedPath {
   isChanged?: boolean
   /** See `NamedPath`. */
   mayBeRead?: boolean
+  isListed?: boolean
   /** [SUPPLY-1] Only a link that the job does not name leads to it. */
   readonly isIncidental?: boolean
   /** [SUPPLY-1] It is the work tree of a repository, and only git would read it. */
@@ -66,6 +67,7 @@ export function usedPaths(
       known.links.push(...used.links)
       if (rankOf(used) < rankOf(known) && one.use !== 'parent') known.certainty = certainty
     }
+    if (one.use !== 'parent') (known ?? used).isListed = !!one.isListed && known?.isListed !== false
     if (one.mayBeRead) (known ?? used).mayBeRead = true
     if (!isChanged(one.path)) continue
     ;(known ?? used).isChanged = true

@@ -47,6 +47,8 @@ export interface PrivatePaths {
   inspect(root: string): Inspection
   /** Returns a real path, and its names through the hidden links of the home directory. */
   namesOf(path: string): readonly string[]
+  /** Whether `--in` or `--share` names a real path itself. */
+  isDeclared(path: string): boolean
 }
 
 /**
@@ -82,7 +84,12 @@ export function openPrivatePaths(
     if (permitted.includes(path) && statusOf(path)?.isFile()) return undefined
     return names.some((one) => isCredential(home, one)) ? 'credential' : undefined
   }
-  return { privacyOf, namesOf, inspect: (root) => openInspection(root, terminal, permitted) }
+  return {
+    privacyOf,
+    namesOf,
+    isDeclared: (path) => permitted.includes(path),
+    inspect: (root) => openInspection(root, terminal, permitted),
+  }
 }
 
 /** Returns whether a real path is one of `sentSettings`. A task may read it, but never replace it. */

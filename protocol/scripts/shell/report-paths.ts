@@ -32,6 +32,7 @@ export interface Usage {
   /** The value is known to be a file name, so it is reported even if no such file exists. */
   readonly isPath?: boolean
   readonly mayBeRead?: true
+  readonly isListed?: true
 }
 
 const url = /^[a-z][a-z\d+.-]{1,20}:\/\//i
@@ -51,9 +52,10 @@ export function record(scanner: Scanner, named: NamedPath): void {
   const key = `${named.use} ${named.path}`
   const known = scanner.paths.get(key)
   if (!known && !spend(scanner.lookup, 'paths')) return
-  const kept = !known || (known.isGuess && !named.isGuess) ? named : known
+  const { isListed: _, ...kept } = !known || (known.isGuess && !named.isGuess) ? named : known
   scanner.paths.set(key, {
     ...kept,
+    ...(named.isListed && (!known || known.isListed) && { isListed: true }),
     ...((known?.isWritten || named.isWritten) && { isWritten: true }),
     ...((known?.mayBeRead || named.mayBeRead) && { mayBeRead: true }),
   })
@@ -160,7 +162,8 @@ function isPlausible(shell: Shell, value: string, path: string, { isGuess }: Usa
   return value.includes('/') && above !== request.directory && isDirectory(lookup, above)
 }
 
-function add(shell: Shell, path: string, { use, isGuess = false, mayBeRead }: Usage): void {
+function add(shell: Shell, path: string, usage: Usage): void {
+  const { use, isGuess = false, mayBeRead, isListed } = usage
   const { scanner, origin } = shell
   const isTooBroad = isGuess && use === 'read' && isBroad(scanner, path)
   record(scanner, {
@@ -169,6 +172,7 @@ function add(shell: Shell, path: string, { use, isGuess = false, mayBeRead }: Us
     isGuess,
     ...origin,
     ...(mayBeRead && { mayBeRead }),
+    ...(isListed && { isListed }),
   })
 }
 

@@ -335,8 +335,8 @@ function runFind(shell: Shell, all: readonly Values[], depth: number): Result {
   const matched = tops.flatMap((top) => found(shell, top, tests))
   const output = bounded(matched)
   const use = has('-delete') < 0 ? 'read' : 'write'
-  reportPaths(shell, tops, { use: has('-name') < 0 ? use : 'parent' })
-  if (has('-name') >= 0) reportPaths(shell, matched, { use })
+  reportPaths(shell, tops, { use: has('-name') < 0 ? use : 'parent', isListed: true })
+  if (has('-name') >= 0) reportPaths(shell, matched, { use, isListed: true })
   if (use === 'write' || textAt(tests, exec + 1) === 'rm') {
     // The job may have created files that match.
     const name = withWildcards(has('-name') < 0 ? '*' : textAt(tests, has('-name') + 1))

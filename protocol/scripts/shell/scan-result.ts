@@ -67,6 +67,8 @@ export interface NamedPath extends Origin {
   readonly isWritten?: boolean
   /** Set on a `write` by a program's option, because the program may also resume from the file. */
   readonly mayBeRead?: boolean
+  /** Set if only `find` lists the path. Whether its output leads to a read is unknown. */
+  readonly isListed?: boolean
 }
 
 /** A simple command, without wrappers such as `srun`, `mpirun`, `time` and `env`. */

@@ -109,7 +109,7 @@ t('a job submits its successor, and scancel stops that', async () => {
   assert.ok(!existsSync(`/proc/${pid}`))
 })
 
-t('[OWNER-5] a directory that is too large keeps its job at a full home', async (ctx) => {
+t('[OWNER-5] an input that is too large keeps its job at a full home', async (ctx) => {
   const release = await occupy(ctx, 2)
   const here = newPlace()
   mkdirSync(join(here.directory, 'data'))
@@ -117,7 +117,10 @@ t('[OWNER-5] a directory that is too large keeps its job at a full home', async 
     writeFileSync(join(here.directory, name), '')
     truncateSync(join(here.directory, name), 100 * 2 ** 30)
   }
-  const ids = ['ls data | wc -l', 'for f in data/*; do echo $f; done | wc -l'].map((script) => {
+  const ids = [
+    'head -qc1 data/1 data/2 | wc -c',
+    'for f in data/*; do head -c1 $f; done | wc -c',
+  ].map((script) => {
     const { out, err } = attempt(here, ['sbatch', '--parsable', '--wrap', script])
     assert.match(err, /the job runs at this site: .*(too large|does not fit)/)
     return out.trim()

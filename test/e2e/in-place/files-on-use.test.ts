@@ -49,13 +49,14 @@ t(
     head -qn1 ${computed('opened')}; mv ${computed('moved')} there; echo more >>${computed('changed')}
     rm ${computed('removed')} ${computed('private/removed')}; echo new >${computed('private/replaced')}
     : >${computed('emptied')}; : >${computed('private/emptied')}; ln -s ${computed('unread')} link`
-    const [{ here, atHost }, plain] = [0, 1].map(() => placeWith('one', [...paths, ...hidden]))
-    for (const { directory } of [here, plain!.here])
+    const { here, atHost } = placeWith('one', [...paths, ...hidden])
+    const plain = placeWith('one', [...paths, ...hidden]).here
+    for (const { directory } of [here, plain])
       for (const path of hidden) chmodSync(join(directory, path), 0o600)
     await assertDoneOnce(sbatch(here, '-o', 'out', '--wrap', script))
-    run(plain!.here, ['sh', '-c', `exec >out; ${script}`])
+    run(plain, ['sh', '-c', `exec >out; ${script}`])
     const state = `find . -printf '%p %y %m ' -type f -exec cksum {} \\; -o -printf '%l\\n' | sort`
-    assert.equal(run(here, ['sh', '-c', state]), run(plain!.here, ['sh', '-c', state]))
+    assert.equal(run(here, ['sh', '-c', state]), run(plain, ['sh', '-c', state]))
     assert.equal(atHost(), ['opened', 'moved/a', 'changed'])
   },
 )
@@ -70,6 +71,27 @@ t('[SUPPLY-3] a job that opens a private file is stopped, and told how to send i
     ['failed', false, []],
   )
   assert.match(read(here, 'out'), /needed \S+\/diary.*#GRID --share/)
+})
+
+t('[SUPPLY-1] a layer has no history, unless the job shares it', async () => {
+  const { here } = placeWith('layer', [])
+  const library = `${here.directory}-library`
+  put(`${library}/table`, 'rows\n')
+  const commit =
+    'git init -q; git add .; git -c user.name=a -c user.email=a@a.example commit -qm first'
+  run({ ...here, directory: library }, ['sh', '-ec', commit])
+  const outcomeOf = async (command: string, more = '') => {
+    const script = `#!/bin/sh\n#GRID --share ${library},readonly\n${more}\ncd ${computed(library)}; ${command} || true\n`
+    const row = await copiedBack(
+      sbatch(here, '-o', 'out', put(join(here.directory, 'job.sh'), script)),
+    )
+    return row.state === 'done' ? read(here, 'out') : read(here, 'out').match(/--share \S+'/)?.[0]
+  }
+  const [log, advice] = [`${computed('git')} log --format=%s`, /--share \S+-library\/\.git'/]
+  assert.equal(await outcomeOf('cat table'), 'rows\n')
+  assert.match((await outcomeOf(log))!, advice)
+  assert.match((await outcomeOf('find'))!, advice)
+  assert.equal(await outcomeOf(log, `#GRID --share ${library}/.git`), 'first\n')
 })
 
 t('[SUPPLY-4] a job that opens many files gets only similar ones unasked', async () => {

@@ -4,7 +4,11 @@
 import { constants } from 'node:os'
 import { basename, dirname, relative, resolve } from 'node:path'
 import { isCredentialName } from '../../../../node/packing/private-files.ts'
-import type { TaskLookups, TreeListing } from '../../../../protocol/api/batch.ts'
+import {
+  withheldDigest,
+  type TaskLookups,
+  type TreeListing,
+} from '../../../../protocol/api/batch.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import {
   listingKinds,
@@ -34,7 +38,6 @@ import { readableEntries } from '../../../submit/share/select-files.ts'
 import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { openSupply, privacyTexts, repositoryAbove } from '../../../submit/share/supply.ts'
-import { withheldDigest } from '../../tree-entries.ts'
 import { openListings, usedUnsent } from './listings.ts'
 import { isSystemService, listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
@@ -314,6 +317,9 @@ function adviceFor(miss: Miss, { record, rules }: SentJob): string {
   if (privacy === 'credential' && isShareable)
     return `; if it has no secret, add '#GRID --share ${shownPath(path, rules.home, shellWord)}'`
   if (privacy) return '; it is private'
+  const repository = repositoryAbove(path)
+  if (repository !== undefined && nameable(repository) === repository)
+    return `; to send the history, add '#GRID --share ${shownPath(repository, rules.home, shellWord)}'`
   const entry = nameable(named)
   const { real } = resolveLinks(entry)
   if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''

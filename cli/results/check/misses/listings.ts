@@ -9,6 +9,7 @@ import { isHarmless } from '../../../submit/share/harmless-paths.ts'
 import { isModule } from '../../../submit/share/listing-order.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { repositoryAbove } from '../../../submit/share/supply.ts'
 import { ownOutputTest } from './job-outputs.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { isIgnored, wasAvailable, type TaskView } from './task-view.ts'
@@ -91,7 +92,8 @@ function unsentTest(view: TaskView): (path: string) => boolean {
     // A name that is not UTF-8 is never sent, and its decoded form names no file.
     if (path.includes('\ufffd') && !statusOf(path)) return true
     // A layer has all the other entries of its time.
-    if (isUnder(path, layers) && !isIgnored(path, view) && !rules.privacyOf(path))
+    const isHistory = repositoryAbove(path) === dirname(path)
+    if (isUnder(path, layers) && !isIgnored(path, view) && !rules.privacyOf(path) && !isHistory)
       return (statusOf(path)?.birthtimeMs ?? 0) >= (record.snapshot?.epochMs ?? Infinity)
     return wasAvailable(path, view) && !isOwnOutput(path)
   }

@@ -20,6 +20,7 @@ const rules: PathRules = {
   privacyOf: () => undefined,
   inspect: (root) => openInspection(root, { env: {}, nowEpochMs: () => 0 }, []),
   namesOf: (path) => [path],
+  isDeclared: () => false,
 }
 
 t("Python bytecode is packed, but only a source change alters the archive's cache key", (ctx) => {

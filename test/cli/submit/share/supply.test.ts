@@ -159,6 +159,17 @@ t(
   },
 )
 
+t('[SUPPLY-1] a file that find only lists is not named', async (ctx) => {
+  const bench = await privateBench(ctx, filesOf('a.csv in/1 used.csv'))
+  for (const script of ['find . ! -name out', "find in; find -name '*s*'"]) {
+    assert.equal((await bench.wrap(`${script}; find -name used.csv -exec cat {} +`)).classes, {
+      named: inJob('used.csv'),
+      offered: inJob('a.csv in/1'),
+      withheld: inJob('notes'),
+    })
+  }
+})
+
 t('[SUPPLY-1] a file is not private because of the umask or a default ACL', async (ctx) => {
   const bench = await privateBench(ctx, {})
   const acl = bench.absolute('~/job/acl')

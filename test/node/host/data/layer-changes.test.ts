@@ -31,6 +31,7 @@ const rules: PathRules = {
   privacyOf: () => undefined,
   inspect: (root) => openInspection(root, { env: {}, nowEpochMs: () => 0 }, []),
   namesOf: (path) => [path],
+  isDeclared: () => false,
 }
 
 /** Lists what a task can see of each entry. A host normalizes the other bits of a mode. */
