@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Starts the recorder in the task's directory [MISS-1]: record --task IGNORED|--step COMMAND...
-# A node on which it does not run, such as one of another architecture, runs the command without it.
+# A node on which it does not run, such as one of another architecture, runs the command without it,
+# unless the task is checked [ISOLATE-3].
 # `record --copy` only copies the linked inputs. This file follows copy-linked.sh.
 
 gn_mode=$1
@@ -11,6 +12,13 @@ if [ "$gn_mode" = --task ] && [ -d .gridnode-locales ] && [ -n "$(locale 2>&1 >/
   export LOCPATH="$PWD/.gridnode-locales"
 fi
 if [ "$gn_mode" = --copy ] || ! .gridnode/recorder --check 2>/dev/null; then
+  case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in --task,*,required,* | --step,*,required,*)
+    [ ! -e .gridnode/lookups-intact ] || true >.gridnode/lookups-intact
+    [ "$gn_mode" = --step ] || echo >.gridnode/record-refused
+    echo 'gridnode: the task cannot start: the recorder does not run on this node' >&2
+    exit 125
+    ;;
+  esac
   gn_copy_linked '' || {
     echo 'the inputs could not be copied' >>.gridnode/record-conflict
     echo 'gridnode: the command cannot start: its inputs could not be copied' >&2

@@ -6,11 +6,16 @@
 
 import { dirname } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import { nodePattern, quickMsMax } from '../../../protocol/rules/jobs/failures.ts'
+import { nodePattern } from '../../../protocol/rules/jobs/failures.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { EndedTask, Submission, TaskStatus } from '../driver.ts'
 import { readNodeName } from '../processes/node-name.ts'
-import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
+import {
+  failedQuickly,
+  setupFailure,
+  wasUntraceable,
+  whyNotStarted,
+} from '../processes/setup-failure.ts'
 import { readRecord } from '../processes/task-records.ts'
 import { systemLayerIn } from '../system-entry.ts'
 
@@ -83,16 +88,15 @@ export function reportedStatus(task: CheckedTask, recordsNode: boolean): TaskSta
   return task.checked.status
 }
 
-/** A task can forge the record, so the free run that it could gain is limited to a minute. */
 function withSetupFailure(base: string, ended: EndedTask, node: string | undefined): EndedTask {
-  const { how, exitCode, startedEpochMs, endedEpochMs, isSetupFailure, words = '' } = ended
+  const { isSetupFailure, words = '' } = ended
   const textFor = (name: string | undefined, why: string): string =>
     `cannot start on ${name === undefined ? 'the compute node' : `node ${name}`}: ${why}`
   if (isSetupFailure) return { ...ended, words: textFor(node, words) }
-  const isQuick = how === 'exited' && exitCode !== 0 && endedEpochMs - startedEpochMs <= quickMsMax
-  const machine = isQuick ? firstLine(`${base}.setup`) : undefined
-  if (machine === undefined) return ended
-  return setupFailure(ended, textFor(node ?? machine, whyNotStarted(dirname(dirname(base)), ended)))
+  const directory = dirname(dirname(base))
+  const machine = failedQuickly(ended) ? firstLine(`${base}.setup`) : undefined
+  if (machine === undefined && !wasUntraceable(directory, ended)) return ended
+  return setupFailure(ended, textFor(node ?? machine, whyNotStarted(directory, ended)))
 }
 
 function firstLine(path: string): string | undefined {

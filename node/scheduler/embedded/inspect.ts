@@ -8,7 +8,7 @@
 
 import type { EndedTask } from '../driver.ts'
 import { isAlive, killSession } from '../processes/process-table.ts'
-import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
+import { setupFailure, wasUntraceable, whyNotStarted } from '../processes/setup-failure.ts'
 import { findClaimer } from '../processes/supervisor.ts'
 import {
   readEnd,
@@ -42,7 +42,7 @@ type InspectedState =
  */
 export function inspect(task: Paths, boot: string, bookedEpochMs?: number): InspectedState {
   const recorded = recordedState(task.base, boot)
-  const state = (recorded.kind === 'ended' && sandboxFailure(task, recorded)) || recorded
+  const state = (recorded.kind === 'ended' && startFailure(task, recorded)) || recorded
   if (state.kind === 'absent') return state
   const startedEpochMs = reportedStart(state.startedEpochMs, bookedEpochMs)
   if (state.kind === 'running') return { ...state, startedEpochMs }
@@ -50,8 +50,11 @@ export function inspect(task: Paths, boot: string, bookedEpochMs?: number): Insp
 }
 
 /** [FAIL-10] bubblewrap records an exit code only if it has started the command. */
-function sandboxFailure({ base, directory }: Paths, ended: EndedTask): EndedTask | undefined {
+function startFailure({ base, directory }: Paths, ended: EndedTask): EndedTask | undefined {
   if (ended.how !== 'exited' || !setupCodes.includes(ended.exitCode)) return undefined
+  if (wasUntraceable(directory, ended)) {
+    return setupFailure(ended, `cannot start: ${whyNotStarted(directory, ended)}`)
+  }
   const status = readRecord(`${base}.sandbox`)
   if (!status || status.text.includes('"exit-code"')) return undefined
   return setupFailure(ended, `cannot start the sandbox: ${whyNotStarted(directory, ended)}`)

@@ -1,6 +1,6 @@
 // Tests the recorder of a task's lookups, and the record that the host builds from its files.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { recorderError, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
@@ -303,6 +303,27 @@ t('[MISS-6] an untraceable task has no record, unless an earlier run began one',
   rmSync(`${cwd}/.gridnode/lookups`)
   untraced()
   assert.equal([await entries(), existsSync(`${cwd}/.gridnode/lookups-intact`)], [[], false])
+})
+
+t('[ISOLATE-3] a checked task or step that cannot be traced does not start', async (ctx) => {
+  requireStrace(ctx)
+  const { cwd, lines } = await run(ctx, 'true')
+  const env = { ...process.env, GRIDNODE_RECORD_LOOKUPS: '1,required' }
+  const marker = `${cwd}/.gridnode/record-refused`
+  const attempt = (prefix: readonly string[], ...mode: string[]) => {
+    rmSync(marker, { force: true })
+    const record = [...prefix, '/bin/sh', '.gridnode/record', ...mode]
+    const { status } = spawnSync('env', [...record, '/bin/touch', 'started'], { cwd, env })
+    return [status, existsSync(`${cwd}/started`), existsSync(marker)]
+  }
+  // A process has only one tracer.
+  const traced = ['strace', '-fo', '/dev/null']
+  assert.equal(attempt(traced, '--step'), [125, false, false])
+  assert.equal(await lines(), ['incomplete /'])
+  assert.equal(attempt(traced, '--task', '-'), [125, false, true])
+  rmSync(`${cwd}/.gridnode/recorder`)
+  assert.equal(attempt([], '--step'), [125, false, false])
+  assert.equal(attempt([], '--task', '-'), [125, false, true])
 })
 
 t("[MISS-11] a directory is listed in the home's order, also while it is emptied", async (ctx) => {

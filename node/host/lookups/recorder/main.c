@@ -174,15 +174,21 @@ __attribute__((used)) void start(long *stack) {
     bool is_traced = (!is_first_run || set_traced()) && open_log(is_task) &&
                      start_tracer(words[1]) && install_filter();
     // The other markers may already have their blocks.
-    if (!is_traced && is_exhaustion(create_marker("lookups-probe"))) set_exhausted("record");
+    bool is_full = !is_traced && is_exhaustion(create_marker("lookups-probe"));
+    if (is_full) set_exhausted("record");
     if (links && !is_traced) {
       if (is_first_run) SYS(unlinkat, own_fd, "record-traced");
-      copy_before_start();
+      if (!is_checked) copy_before_start();
     }
     if (!is_traced && !set_incomplete())
       fail(125, "gridnode: the command cannot start: .gridnode is not writable\n");
     // [MISS-6] An incomplete record would also fail the jobs that need none.
     if (!is_traced && starts_record) SYS(unlinkat, own_fd, "lookups");
+    // [ISOLATE-3] Nothing would judge the connections of a checked task.
+    if (!is_traced && is_checked) {
+      if (is_task && !is_full) create_marker("record-refused");
+      fail(125, "gridnode: the task cannot start: its file accesses cannot be recorded\n");
+    }
   }
   long error = SYS(execve, words[2], words + 2, environment);
   words[1] = "/bin/sh";

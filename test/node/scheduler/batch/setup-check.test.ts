@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { recorderScript } from '../../../../node/host/lookups/recorder.ts'
 import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
 import { reportedStatus } from '../../../../node/scheduler/batch/setup-check.ts'
 import { batchTasks, updateStatus } from '../../../../node/scheduler/batch/task-state.ts'
@@ -57,6 +58,16 @@ t('[FAIL-10] a view that fails is a setup failure, and a command in a view is no
     const { how, exitCode } = await endOf(ctx, { seenAt, command: ['sh', '-c', script] })
     assert.equal([how, exitCode], ['exited', 1])
   }
+})
+
+t('[ISOLATE-3] a checked task on a node without the recorder is a setup failure', async (ctx) => {
+  const command = ['sh', '-c', recorderScript, 'record', '--task', '-', 'sh', '-c', 'exit 4']
+  const endWith = (GRIDNODE_RECORD_LOOKUPS: string) =>
+    endOf(ctx, { command, environment: { GRIDNODE_RECORD_LOOKUPS } })
+  const { how, isSetupFailure, words } = await endWith('1,required')
+  assert.equal([how, isSetupFailure], ['lost', true])
+  assert.match(words!, /: the recorder does not run on this node$/)
+  assert.equal((await endWith('1,local,open')).exitCode, 4)
 })
 
 t('[FAIL-10] unusable GPUs are a setup failure of a task that requests one', async (ctx) => {

@@ -16,6 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { installRecorder, recorderPrefix } from '../../../../node/host/lookups/recorder.ts'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
@@ -24,6 +25,7 @@ import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { parseEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 import { withReadableCheckout } from '../../../readable-tree.ts'
+import { requireStrace } from '../../../reliability/strace.ts'
 
 const never = new AbortController().signal
 /** The kernel counts all processes of an account, so no other test may use this one. */
@@ -274,3 +276,17 @@ t(
     assert.equal([ended.how, ended.exitCode], ['exited', 1])
   },
 )
+
+t('[ISOLATE-3] [FAIL-10] a checked task that cannot be traced is a setup failure', async (ctx) => {
+  const root = needs(ctx)
+  requireStrace(ctx)
+  const driver = await opened(ctx, configOf(root, true))
+  const script = `exec strace -fo /dev/null ${recorderPrefix.join(' ')} /bin/echo started`
+  const environment = { GRIDNODE_RECORD_LOOKUPS: '1,required' }
+  const task = { ...taskOf(root, 'a'.repeat(16), script), environment }
+  await installRecorder(task.tasks[0]!.directory)
+  assert.accepted(await driver.submit(task, never))
+  const { how, isSetupFailure, words } = await endOf(driver, task)
+  assert.equal([how, isSetupFailure, outputOf(task)], ['lost', true, ''])
+  assert.equal(words, 'cannot start: its file accesses cannot be recorded')
+})
