@@ -189,6 +189,7 @@ The data directory contains the following. Some entries exist only when they are
   damage-check               the position and findings of the database check
   node.sock, admin.sock      the command line's sockets, for users and for administrators
   console.sock               the web console's socket
+  relay/                     the socket through which sandboxed guests submit jobs
   node.lock/                 the lock that prevents a second daemon from starting
   join.pending               the state of an incomplete 'gridnode join'
   erasure-pending            marks an incomplete 'gridnode users erase'

@@ -37,6 +37,7 @@ import { withJobAccounts } from './host/accounts/sudo-workspace.ts'
 import { openBidder } from './host/capacity/bidder.ts'
 import { withGuestCores } from './host/capacity/guest-cores.ts'
 import { openSpoolSpace } from './host/capacity/spool-space.ts'
+import { relaySocket } from './host/children/relay-socket.ts'
 import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
 import { openRemovals } from './host/collect/removals.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
@@ -377,7 +378,7 @@ async function openData(
 
 /** Serves both roles for jobs that submit jobs. Returns the host's. */
 function openChildren(
-  { config, keys, tables, self: { site } }: CoreParts,
+  { config, directory, keys, tables, self: { site } }: CoreParts,
   opened: Opened,
   { loop, watchers, network, serving }: Pick<Core, 'loop' | 'watchers' | 'network' | 'serving'>,
 ): TaskSubmission {
@@ -389,6 +390,7 @@ function openChildren(
     forward: (ticket, home) => network.forwardTicket(ticket, home),
     networkKey: keys.network,
     program: taskProgramOf(config),
+    relay: relaySocket(config, directory, (stream) => network.acceptTicket(stream)),
     addresses: () => portAddresses(config, network),
     request: (home, text, signal) =>
       home === site

@@ -6,14 +6,14 @@
 import { once } from 'node:events'
 import { chmodSync, renameSync, rmSync, statSync } from 'node:fs'
 import type { Server } from 'node:http'
-import { connect, type AddressInfo } from 'node:net'
+import { connect, type AddressInfo, type Server as NetServer } from 'node:net'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { hasGeneration, temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
 
 /** Binds to a temporary name, sets the mode, and renames the socket. */
-export async function listen(server: Server, path: string, mode: number): Promise<void> {
+export async function listen(server: NetServer, path: string, mode: number): Promise<void> {
   const draft = temporaryName(path)
   const bytesMax = 107
   if (Buffer.byteLength(draft) > bytesMax) {

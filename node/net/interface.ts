@@ -173,6 +173,8 @@ export interface Network {
   transfersWith(site: SiteName): PeerTransfers
   /** Treats a byte stream from a tunnel like a connection to the port, from this IP address. */
   accept(stream: Duplex, remoteAddress: string): void
+  /** Like `accept`, for a stream that may only present a ticket of `forwardTicket`. */
+  acceptTicket(stream: Duplex): void
   /** Sets the handler of TLS connections that are not channels. Without one, they fail. */
   onGateway(handler: GatewayHandler | undefined): void
   /**

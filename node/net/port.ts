@@ -27,7 +27,8 @@ interface Arrival {
 export interface Port {
   /** Intercepts the connections of these servers before libp2p sees them. */
   watch(servers: readonly Server[]): void
-  accept(stream: Duplex, arrival: Arrival): void
+  /** Without `arrival`, the stream must present a ticket. */
+  accept(stream: Duplex, arrival?: Arrival): void
   onGateway(handler: GatewayHandler | undefined): void
   stop(): void
 }
@@ -41,14 +42,14 @@ export function openPort(options: PortOptions): Port {
   let gateway: GatewayHandler | undefined
   let isStopped = false
 
-  function dispatch(stream: Duplex, preamble: Preamble, arrival: Arrival): void {
-    if (preamble.kind === 'libp2p') {
-      streams.delete(stream)
-      arrival.toLibp2p()
-    } else if (preamble.kind === 'ticket') {
-      if (options.onTicket(preamble.ticket, stream)) return
+  function dispatch(stream: Duplex, preamble: Preamble, arrival?: Arrival): void {
+    if (preamble.kind === 'ticket' && options.onTicket(preamble.ticket, stream)) return
+    if (preamble.kind === 'ticket' || !arrival) {
       counters.add('relayTicketsRefused')
       stream.destroy()
+    } else if (preamble.kind === 'libp2p') {
+      streams.delete(stream)
+      arrival.toLibp2p()
     } else if (gateway && !channels.expects(preamble.identity)) {
       gateway(stream, arrival.remoteAddress)
     } else {
@@ -56,7 +57,7 @@ export function openPort(options: PortOptions): Port {
     }
   }
 
-  function accept(stream: Duplex, arrival: Arrival): void {
+  function accept(stream: Duplex, arrival?: Arrival): void {
     stream.on('error', () => stream.destroy())
     if (isStopped || stream.destroyed) return void stream.destroy()
     // A real client sends at once, so silent connections cannot lock it out.

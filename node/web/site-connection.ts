@@ -16,6 +16,8 @@ export interface SiteDial {
   readonly key: string | undefined
   /** The HTTP proxy for a web server. The site's own port is always reached directly. */
   readonly proxy: URL | undefined
+  /** [CHILD-3] The Unix socket that replaces the port of an address with a ticket. */
+  readonly relaySocket?: string | undefined
   /** Aborts the attempt. It should include a deadline of `connectMs`. */
   readonly signal: AbortSignal
 }
@@ -56,9 +58,10 @@ export function requireKey({ socket, key }: Required<SiteConnection>, expected?:
 
 async function connectToPort(
   { host, port, ticket }: Extract<ApiAddress, { kind: 'tls' }>,
-  { key: expected, signal }: SiteDial,
+  { key: expected, relaySocket, signal }: SiteDial,
 ): Promise<SiteConnection> {
-  let socket = process.getBuiltinModule('node:net').connect({ host, port, noDelay: true })
+  const target = ticket && relaySocket ? { path: relaySocket } : { host, port, noDelay: true }
+  let socket = process.getBuiltinModule('node:net').connect(target)
   try {
     socket.on('error', () => undefined)
     await once(socket, 'connect', { signal })

@@ -130,7 +130,8 @@ async function connectByTls(
     const proxy = hasProxy
       ? (await import('../../../node/data/proxy.ts')).environmentProxy(new URL(shown), env)
       : undefined
-    opened = await connectToSite(address, { key, proxy, signal })
+    const relaySocket = env['GRIDNODE_RELAY_SOCKET']
+    opened = await connectToSite(address, { key, proxy, relaySocket, signal })
   } catch (error) {
     const { code = 'down', cause, message } = error as NodeJS.ErrnoException
     // A proxy that responded with a refusal has no cause; waiting does not help unless it is 5xx.

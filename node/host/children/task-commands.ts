@@ -12,6 +12,7 @@ export type SubmitCommands =
       readonly kind: 'allowed'
       readonly path: string
       readonly nodeDirectory?: string | undefined
+      readonly relaySocket?: string | undefined
       readonly dialect: Dialect | undefined
     }
   | { readonly kind: 'refused'; readonly names: readonly string[] }
@@ -44,6 +45,10 @@ export function refusedCommands({
   return names.length === 0 ? undefined : { kind: 'refused', names }
 }
 
+function relayAssignment({ relaySocket }: { readonly relaySocket?: string | undefined }): string {
+  return relaySocket === undefined ? '' : ` GRIDNODE_RELAY_SOCKET=${quotedWord(relaySocket)}`
+}
+
 /** Returns the files that `submitSetup` needs in `.gridnode`, other than the token. */
 export function submitFiles(commands: SubmitCommands | undefined): (readonly [string, string])[] {
   if (commands?.kind !== 'allowed') return []
@@ -57,7 +62,7 @@ if [ -r "$gn_own/commands" ]; then
     ! command -v "command_$gn_command" >/dev/null || { "command_$gn_command" "$@"; exit; } ;;
   esac
 fi
-export GRIDNODE_TOKEN_FILE="\${GRIDNODE_TOKEN_FILE:-$gn_own/${tokenName}}"
+export GRIDNODE_TOKEN_FILE="\${GRIDNODE_TOKEN_FILE:-$gn_own/${tokenName}}"${relayAssignment(commands)}
 export XDG_CONFIG_HOME="$gn_own/config" XDG_STATE_HOME="$gn_own/state"
 ${nodeDirectory === undefined ? '' : `PATH=$PATH:${quotedWord(nodeDirectory)}`}
 [ "$gn_command" != gridnode ] || exec ${onHost} ${quotedWord(path)} "$@"
@@ -81,7 +86,7 @@ PATH=$PWD/.gridnode/bin:$PATH`
   const { dialect } = commands
   const flavor = dialect === 'torque' || dialect === 'grid_engine' ? dialect : 'all'
   // srun starts a step of this job, so it is not replaced.
-  return `export GRIDNODE_TOKEN_FILE="$PWD/.gridnode/${tokenName}"
+  return `export GRIDNODE_TOKEN_FILE="$PWD/.gridnode/${tokenName}"${relayAssignment(commands)}
 unset GRIDNODE_DIR
 mkdir -p .gridnode/bin
 gn_install() { printf '%s\\n' '#!/bin/sh' '. "\${0%/*}/../${dispatcherName}"' >".gridnode/bin/$1"; }

@@ -17,12 +17,15 @@ import type { TaskProgram } from '../../config/task-program.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { Failure } from '../../system/failure.ts'
+import type { RelaySocket } from './relay-socket.ts'
 
 interface TaskSubmissionParts {
   readonly site: SiteName
   readonly tables: Tables
   readonly networkKey: KeyPair
   readonly program: TaskProgram | undefined
+  /** Only if guests have a network of their own. */
+  readonly relay?: RelaySocket | undefined
   /** Joins the connections that present the ticket to the port of `home`, until it is ended. */
   forward(ticket: Uint8Array, home: SiteName): () => void
   /** Returns this site's port as `HOST:PORT`, in order of preference. */
@@ -32,7 +35,7 @@ interface TaskSubmissionParts {
 
 export interface TaskSubmission {
   /** Undefined if the tasks of this site cannot submit jobs. */
-  readonly program: TaskProgram | undefined
+  readonly program: (TaskProgram & { readonly relaySocket?: string | undefined }) | undefined
   /** @throws Failure `no_children`, `no_token`, or the network's */
   tokenFor(tranche: HostTranche, user: string, signal: AbortSignal): Promise<string>
   stop(): void
@@ -43,7 +46,7 @@ const addressesMax = 4
 const sweepMs = 1_000
 
 export function openTaskSubmission(parts: TaskSubmissionParts): TaskSubmission {
-  const { site, tables, networkKey, program } = parts
+  const { site, tables, networkKey, program, relay } = parts
   const forwarded = new Map<TrancheId, () => void>()
   let timer: Timer | undefined
 
@@ -72,9 +75,11 @@ export function openTaskSubmission(parts: TaskSubmissionParts): TaskSubmission {
   for (const [, tranche] of program ? viewOf(tables).entries('hostTranches') : []) {
     if (tranche.maySubmit && tranche.open > 0) forward(tranche)
   }
+  // The next token tries again, and reports the error.
+  if (forwarded.size > 0) relay?.open().catch(() => undefined)
 
   return {
-    program,
+    program: program && { ...program, relaySocket: relay?.path },
     async tokenFor(tranche, user, signal) {
       const { id, home } = tranche
       const key =
@@ -90,6 +95,7 @@ export function openTaskSubmission(parts: TaskSubmissionParts): TaskSubmission {
       if (response.kind === 'refused') {
         throw new Failure('no_token', `${home} issued no token for the task: ${response.detail}`)
       }
+      if (home !== site) await relay?.open()
       signal.throwIfAborted()
       forward(tranche)
       const ticket = home === site ? '' : `/${toHex(ticketOf(id))}`
@@ -99,6 +105,9 @@ export function openTaskSubmission(parts: TaskSubmissionParts): TaskSubmission {
         .map((one) => one + ticket)
       return encodeToken({ site: home, key, addresses, user, seed: fromHex(response.seed)! })
     },
-    stop: () => endTickets(() => true),
+    stop() {
+      endTickets(() => true)
+      relay?.stop()
+    },
   }
 }

@@ -42,7 +42,10 @@ export interface Routing {
   readonly port: Port
   readonly dialer: Dialer
   readonly relay: Relay
-  readonly network: Pick<Network, 'accept' | 'onGateway' | 'forwardTicket' | 'routeTo' | 'relayed'>
+  readonly network: Pick<
+    Network,
+    'accept' | 'acceptTicket' | 'onGateway' | 'forwardTicket' | 'routeTo' | 'relayed'
+  >
   readonly usesRelay: (member: Known) => boolean
   onLink(peer: Known, connection: Connection): void
   /** Called after the member list has changed. */
@@ -153,6 +156,7 @@ export function openRouting(parts: RoutingParts): Routing {
     network: {
       accept: (stream, remoteAddress) =>
         accept(stream, remoteAddress, tunnelAddress(remoteAddress)),
+      acceptTicket: (stream) => port.accept(stream),
       onGateway: (handler) => port.onGateway(handler),
       forwardTicket(ticket, to) {
         assert(ticket.length === relayTicketBytes, 'a ticket must have 16 bytes')
