@@ -34,7 +34,7 @@ export const orders: Readonly<Record<string, string>> = {
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → ' +
-    'tranche-store | largest | routes | gate | rank → system-entry → driver → capacity | job-account',
+    'tranche-store | largest | routes | gate | rank → system-entry → driver → capacity | isolation | job-account',
   cli:
     'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +

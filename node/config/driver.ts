@@ -46,7 +46,9 @@ export function driverFor(config: Config, site: DriverSite): Driver {
           hide: [directory, resolve(directory, config.staging.jobsDirectory)],
           show: scheduler.sandboxShow,
           network: scheduler.sandboxNetwork,
-          view: scheduler.sandboxView,
+          outbound:
+            scheduler.sandboxNetwork &&
+            String(config.attributes.get('connectivity_out')) !== 'false',
           hideNow: site.hidden,
         },
       }),

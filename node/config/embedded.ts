@@ -30,28 +30,27 @@ export function embeddedKeys(machine: Machine) {
     ),
     walltime_max: walltimeMax,
     sandbox: key(
-      'Isolation of tasks from this machine. "bubblewrap": a task sees the system read-only, ' +
-        "its own directory and a private /tmp, but no home directories and none of the daemon's " +
-        'files. "auto": use bubblewrap if it works on this machine. "none": a task can access ' +
-        'everything that its account can.',
+      'Isolation of tasks from this machine. "bubblewrap": a task sees only its own directory, a ' +
+        'private /tmp, sandbox_paths and, read-only, /usr, /etc, /opt and common software ' +
+        'directories such as /apps and /cvmfs. A guest also has a network of its own. "auto": use ' +
+        'bubblewrap if it works on this machine. "none": a task can access everything that its ' +
+        'account can.',
       fields.word('auto', 'bubblewrap', 'none'),
       'auto',
     ),
-    sandbox_view: key(
-      'Files that a sandboxed task can read. "system": /usr, /etc, /opt, common software ' +
-        'directories such as /apps and /cvmfs, and sandbox_paths. "all": also all other file ' +
-        "systems, including any copy of the site's keys stored there. 'gridnode init' sets it to " +
-        '"system".',
-      fields.word('system', 'all'),
-      'all',
-    ),
     sandbox_paths: key(
-      'Additional directories that sandboxed tasks may read, such as software installed in /home.',
+      'Additional paths for sandboxed tasks, including guests: directories and files to read, ' +
+        'such as software installed in /home, sockets to connect to, and devices in /dev.',
       fields.absolutePaths(),
       [],
       { example: '["/home/software"]' },
     ),
-    sandbox_network: key('Whether sandboxed tasks have network access.', fields.flag(), true),
+    sandbox_network: key(
+      'Whether sandboxed tasks may connect to other machines. Guests also need slirp4netns on ' +
+        "this machine, and never reach its loopback. The jobs of this site's users share its network.",
+      fields.flag(),
+      true,
+    ),
     processes_max: key(
       'Maximum number of processes and threads per task.',
       fields.integer({ min: 64, max: 4_194_304 }),

@@ -23,16 +23,7 @@ export function exposureOf(
   if (!needsSandbox(config) || config.accounts.ownSites?.length) return undefined
   const { scheduler } = config
   const isEmbedded = scheduler.kind === 'embedded'
-  if (isEmbedded && isSandboxed) {
-    return scheduler.sandboxView === 'system'
-      ? undefined
-      : {
-          text: "tasks can read any copy of this site's keys that the daemon's account can read",
-          todo:
-            'set scheduler.sandbox_view = "system" and list software in scheduler.sandbox_paths, ' +
-            'or accept the risk with accounts.shared = true',
-        }
-  }
+  if (isEmbedded && isSandboxed) return undefined
   const text = {
     all: "tasks run under the daemon's account without a sandbox and can read this site's keys",
     own: 'the site accepts no guest jobs: they would run as the daemon without a sandbox',

@@ -33,9 +33,8 @@ export interface EmbeddedConfig {
   readonly walltimeSecondsMax: number
   /** Sandbox type. `auto` uses bubblewrap if it works on this machine. */
   readonly sandbox: 'auto' | 'bubblewrap' | 'none'
-  /** Directories that tasks may read although the sandbox would otherwise hide them. */
+  /** Paths that sandboxed tasks may use besides the system's software. */
   readonly sandboxShow: readonly string[]
-  readonly sandboxView: 'system' | 'all'
   readonly sandboxNetwork: boolean
   readonly limits: TaskLimits
   readonly speedPermille: number
@@ -372,7 +371,6 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         walltimeSecondsMax: read.walltime_max!,
         sandbox: read.sandbox!,
         sandboxShow: read.sandbox_paths!,
-        sandboxView: read.sandbox_view!,
         sandboxNetwork: read.sandbox_network!,
         limits: {
           processesMax: read.processes_max!,

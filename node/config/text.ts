@@ -115,10 +115,7 @@ const recordedEntries: readonly Entry[] = [
   ['data.cache_max', '"auto"'],
 ]
 
-const embeddedEntries: readonly Entry[] = [
-  ['scheduler.walltime_max', '"7d"'],
-  ['scheduler.sandbox_view', '"system"'],
-]
+const embeddedEntries: readonly Entry[] = [['scheduler.walltime_max', '"7d"']]
 
 function entriesOf({
   site,

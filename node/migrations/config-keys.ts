@@ -1,6 +1,6 @@
 // Renames the config sections, keys and values that versions up to 0.7.0 accepted under a former
-// name. config-files.ts stores the result where it may. Any other file is converted each time it is
-// read, because its owner, such as Ansible, can install the former names again.
+// name, and drops the removed keys. config-files.ts stores the result where it may. Any other file
+// is converted each time it is read, because its owner, such as Ansible, can install it again.
 //
 // Invariant: comments, spacing and line numbers stay as they are.
 
@@ -58,6 +58,11 @@ export const formerValues: readonly Renaming[] = [
   ['users.on_exhaustion', 'slow', 'deprioritize'],
 ]
 
+/** Keys that no longer have an effect, each with what applies instead. */
+const removedKeys: Readonly<Record<string, string>> = {
+  'scheduler.sandbox_view': 'tasks see only software and scheduler.sandbox_paths',
+}
+
 interface Converted {
   readonly file: string
   readonly text: string
@@ -78,7 +83,9 @@ interface Edit {
 export function withCurrentNames(file: string, text: string): Converted {
   const statements = statementsOf(text)
   const dropped = redundantSections(file, statements)
-  const edits = statements.flatMap((one) => (dropped.has(one) ? commentOut(one) : renamings(one)))
+  const edits = statements.flatMap((one) =>
+    dropped.has(one) ? commentOut(one) : (removal(text, one) ?? renamings(one)),
+  )
   if (edits.length === 0) return { file, text }
   return {
     file,
@@ -127,6 +134,22 @@ function renaming({ range, loc }: AST.TOMLNode, former: string, text: string): E
 function commentOut({ path, node: { range, loc } }: Statement): Edit {
   const note = `line ${loc.start.line}: the empty [${path.join('.')}] to a comment`
   return { range: [range[0], range[0]], text: '#', note }
+}
+
+function removal(text: string, { path, node }: Statement): Edit | undefined {
+  const name = path.join('.')
+  if (node.type === 'TOMLTable' || !Object.hasOwn(removedKeys, name)) return undefined
+  const { range, loc, parent } = node
+  const note = `line ${loc.start.line}: ${name} to nothing (${removedKeys[name]})`
+  if (parent.type !== 'TOMLInlineTable') {
+    return { range, text: text.slice(...range).replaceAll(/^/gm, '# '), note }
+  }
+  // A comma goes with it.
+  const at = parent.body.indexOf(node)
+  const [before, after] = [parent.body[at - 1]?.range[1], parent.body[at + 1]?.range[0]]
+  const removed: AST.Range =
+    after === undefined ? [before ?? range[0], range[1]] : [range[0], after]
+  return { range: removed, text: '', note }
 }
 
 /** Returns the empty sections that the file also has under their other name. @throws Problem */

@@ -14,7 +14,10 @@ import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler
 import type { QueueCalendar } from '../../protocol/rules/market/calendar.ts'
 import { Failure } from '../system/failure.ts'
 import type { Capacity } from './capacity.ts'
+import type { Isolation } from './isolation.ts'
 import type { AccountJobs, LocalAccount } from './job-account.ts'
+
+export type { Isolation }
 
 export type { LocalAccount }
 
@@ -146,6 +149,8 @@ export interface Submission {
    * request that, which all except LSF do.
    */
   readonly guest?: true
+  /** [ISOLATE-2] The owner has granted the network to this guest. */
+  readonly mayConnect?: true
   /** [GUEST-5] The time of the submission, and for how long a guest yields to later local jobs. */
   readonly queued?: { readonly epochMs: number; readonly yieldSeconds: number | undefined }
   /** [COPY-2] Marks a copy: with its cores, its only task waits at most this long for `openGate`. */
@@ -267,24 +272,6 @@ export interface Abilities {
 
 /** How Apptainer obtains the right to mount: in a user namespace, or as a setuid program. */
 export type ApptainerMode = 'userns' | 'setuid'
-
-/** How tasks are confined when the driver runs them itself instead of through a scheduler. */
-export interface Isolation {
-  /** Mechanism that hides the daemon, other tasks and home directories from a task. */
-  readonly sandbox: 'bubblewrap' | 'none'
-  /** Reason why the sandbox is unavailable although bubblewrap is installed. */
-  readonly sandboxFault?: string
-  /** Mechanism that enforces a task's memory limit. */
-  readonly memoryKeptBy: 'cgroups' | 'sampling'
-  /** Tasks have network access. */
-  readonly connected: boolean
-  /** Kernel-enforced limit on a task's concurrent processes and threads. Undefined: unlimited. */
-  readonly processesMax?: number
-  /** Limit per process. */
-  readonly openFilesMax?: number
-  /** Limit per file. */
-  readonly fileBytesMax?: number
-}
 
 /** Control actions other than cancellation. All except `signal` and `requeue` are idempotent. */
 export type ControlAction =

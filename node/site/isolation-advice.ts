@@ -8,6 +8,7 @@ import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
 import { clusterSettingsOf, whyMisplaced } from '../config/cluster.ts'
 import type { Config } from '../config/config.ts'
 import { unisolatedUse, whyFailoverUnsafe } from '../config/isolation.ts'
+import { outboundAdvice } from '../scheduler/isolation.ts'
 import { setupFaults, type ClusterSettings } from '../scheduler/kubernetes/checks/setup-check.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'
@@ -57,6 +58,7 @@ export async function requireSafeFailover(config: Config): Promise<void> {
 async function probeSandbox({ scheduler }: Config): Promise<{
   readonly sandbox?: object | undefined
   readonly error?: string | undefined
+  readonly outboundError?: string | undefined
 }> {
   if (scheduler.kind !== 'embedded' || scheduler.sandbox === 'none') return {}
   const { openSandbox } = await import('../scheduler/processes/sandbox.ts')
@@ -65,14 +67,14 @@ async function probeSandbox({ scheduler }: Config): Promise<{
     hide: [],
     show: scheduler.sandboxShow,
     network: scheduler.sandboxNetwork,
-    view: scheduler.sandboxView,
+    outbound: scheduler.sandboxNetwork,
   })
 }
 
 async function sandboxNotes(config: Config): Promise<string[]> {
   const { scheduler } = config
   if (scheduler.kind !== 'embedded') return []
-  const { sandbox, error } = await probeSandbox(config)
+  const { sandbox, error, outboundError } = await probeSandbox(config)
   const mapped =
     config.accounts.map.length > 0 && (!sandbox || usesSudo())
       ? [
@@ -80,6 +82,11 @@ async function sandboxNotes(config: Config): Promise<string[]> {
             'Otherwise the daemon does not start.',
         ]
       : []
+  if (outboundError !== undefined)
+    return [
+      `Guests have no network (${outboundError}). To give them one, ${outboundAdvice}.`,
+      ...mapped,
+    ]
   if (sandbox || scheduler.sandbox === 'none') return mapped
   const cause =
     error === undefined

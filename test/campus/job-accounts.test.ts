@@ -298,17 +298,17 @@ t(
 )
 
 t(
-  "without sandbox_view in the config, a task can list files in /backup, but not the site's backups",
+  "with /backup in sandbox_paths, a task can list files in /backup, but not the site's backups",
   async () => {
     const site = campus.site('embedded')
     const admin = site.user('gridnode')
-    await admin.run('echo tool >/backup/tool; sed -i /^sandbox_view/d /srv/gridnode/gridnode.toml')
+    await admin.run(`echo tool >/backup/tool; sed -i -e /^sandbox_paths/d \\
+      -e '/^.scheduler.$/a sandbox_paths = ["/backup"]' /srv/gridnode/gridnode.toml`)
     await site.restart()
     const out = await site
       .user('ada')
       .run(`gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
     assert.equal(out, '/backup/tool\n')
-    assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
   },
 )
 

@@ -99,7 +99,6 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
         // Test tasks record what they did in files outside their directory.
         ...((one.scheduler ?? 'embedded') === 'embedded' && {
           'scheduler.sandbox': '"none"',
-          'scheduler.sandbox_view': '"all"',
         }),
         ...((plan.isRemote ?? isRemoteRun) && remoteConfig(own)),
         ...plan.set,

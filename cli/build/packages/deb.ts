@@ -38,7 +38,7 @@ Maintainer: ${email ? `${name} <${email}>` : name}
 Installed-Size: ${Number.parseInt(runTool('du', ['-sk', '--apparent-size', tree]))}
 Pre-Depends: passwd
 Depends: libc6 (>= 2.28), libstdc++6 (>= 6), libgcc-s1 | libgcc1, libatomic1
-Recommends: bubblewrap, procps, sudo
+Recommends: bubblewrap, iproute2, procps, slirp4netns, sudo
 Suggests: gcc | c-compiler, libc6-dev, squashfs-tools, umoci
 Section: admin
 Priority: optional

@@ -68,7 +68,7 @@ Requires: libc.so.6(GLIBC_2.28)(64bit), libstdc++.so.6(GLIBCXX_3.4.21)(64bit), l
 Requires: libatomic.so.1()(64bit)
 Requires: bash, coreutils, findutils, gawk, grep, sed, tar, util-linux
 Requires(pre): coreutils, /usr/bin/getent, /usr/sbin/groupadd, /usr/sbin/useradd
-Recommends: bubblewrap, procps-ng, sudo
+Recommends: bubblewrap, iproute, procps-ng, slirp4netns, sudo
 Suggests: gcc, squashfs-tools
 
 %description

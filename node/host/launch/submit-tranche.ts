@@ -1,6 +1,7 @@
 // Submits a staged tranche to the scheduler. The operation can be repeated after a crash, and reports its
 // result in one event.
 
+import { dirname } from 'node:path'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
@@ -87,6 +88,7 @@ export async function submitTranche(
       origin: { job: work.job, project: document.project ?? '' },
       ...(assignedEpochMs !== undefined && { assignedEpochMs }),
       ...(tranche.home !== parts.site && { guest: true }),
+      ...(tranche.home !== parts.site && grantsNetwork(document) && { mayConnect: true }),
       queued: { epochMs: clock.now(), yieldSeconds: parts.guestYieldSeconds?.() },
       ...(tranche.gate && { gateSeconds }),
       ...(account && { account }),
@@ -115,10 +117,13 @@ export async function submitTranche(
 async function mountsOf(parts: HostParts, work: Work): Promise<Mounts> {
   const isRequired = (work.document.data ?? work.document.roots) !== undefined
   const mounts = (await dataDirectoryOf(parts, work)?.readMounts({ isRequired })) ?? {}
-  const program = (work.tranche.maySubmit && parts.taskSubmission.program?.readOnly) || []
-  return program.length === 0
+  const program = work.tranche.maySubmit && parts.taskSubmission.program
+  if (!program) return mounts
+  const socket = work.tranche.home === parts.site ? undefined : program.relaySocket
+  const paths = [...program.readOnly, ...(socket === undefined ? [] : [dirname(socket)])]
+  return paths.length === 0
     ? mounts
-    : { ...mounts, readOnly: [...(mounts.readOnly ?? []), ...program] }
+    : { ...mounts, readOnly: [...(mounts.readOnly ?? []), ...paths] }
 }
 
 /** [FAIL-11] The nodes of a rental are those of its reservation. */
@@ -129,6 +134,11 @@ function nodesToExclude({ loop }: HostParts, { tranche, contract }: Work): Parti
 
 function loadsModules({ platform, data }: JobDocument): boolean {
   return !data?.image && platform?.modules !== undefined
+}
+
+/** [ISOLATE-2] A declared job has the network unless it states that it needs none. */
+function grantsNetwork({ network, check }: JobDocument): boolean {
+  return network === undefined ? !check?.includes('required') : network === 'allow'
 }
 
 /** [OUTSIDE-1] [OUTSIDE-4] A copy at the job's home has the network of a plain run. */

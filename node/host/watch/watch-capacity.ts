@@ -41,6 +41,7 @@ export function watchCapacity(
     allowsChildren: taskProgramOf(config) !== undefined,
     // Only its administrator knows whether the nodes of a batch scheduler reach other machines.
     allowsNetwork:
+      driver.isolation?.connected !== false &&
       String(config.attributes.get('connectivity_out') ?? driver.isolation?.connected) === 'true',
     acceptsCopies: () => current.config.guestQueue.acceptsCopies,
     space: space.capacity,

@@ -113,6 +113,7 @@ export class EmbeddedDriver implements Driver {
         taskQueue,
         starter: openStarter({ before: prefix, supervisors }),
         sandbox,
+        namesDirectory: join(this.config.stateDirectory, 'names'),
         environment,
         graceSeconds: this.config.graceSeconds ?? graceSecondsDefault,
         groups,

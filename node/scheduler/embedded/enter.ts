@@ -26,14 +26,14 @@ const sandboxStartTimeoutMs = 8_000
 const pollMs = 20
 
 /**
- * Perl program that enters the sandbox's owning user namespace. Without root, bubblewrap creates
- * the sandbox in one user namespace and starts the task in a child namespace, which cannot join the
- * parent's other namespaces. No process remains in the parent. The program therefore obtains it
- * from the kernel (NS_GET_USERNS, ioctl_ns(2)) and passes it to nsenter(1).
+ * Perl program that enters the user namespace that owns the given namespace. Without root, the
+ * sandbox is created in one user namespace and the task starts in a descendant, which cannot join
+ * the other namespaces. No process need remain in the owner. The program therefore obtains it from
+ * the kernel (NS_GET_USERNS, ioctl_ns(2)) and passes it to nsenter(1).
  */
 const enterOwner = `use Fcntl;
-open(my $ipc, "<", "/proc/" . shift() . "/ns/ipc") or die "$!\\n";
-my $fd = ioctl($ipc, 0xb701, 0) or die "cannot get the user namespace: $!\\n";
+open(my $namespace, "<", shift()) or die "$!\\n";
+my $fd = ioctl($namespace, 0xb701, 0) or die "cannot get the user namespace: $!\\n";
 open(my $owner, "<&=", int($fd)) or die "$!\\n";
 fcntl($owner, F_SETFD, 0) or die "$!\\n";
 exec("nsenter", "--user=/proc/self/fd/" . int($fd), "--preserve-credentials", @ARGV);`
@@ -87,7 +87,7 @@ export async function enterTask(
     image ? directory : (submission.seenAt ?? directory),
   ]
   return ok({
-    prefix: [...entryArguments(inside, sandbox, submission.account), ...changeDirectory, ...prefix],
+    prefix: [...entryArguments(inside, submission.account), ...changeDirectory, ...prefix],
     innerPrefix: image?.prefix ?? systemPrefix(submission.roots),
     isolation: 'sandbox',
     environment: { ...inherited, ...variables, HOME: sandboxHome(submission), TMPDIR: '/tmp' },
@@ -96,13 +96,10 @@ export async function enterTask(
 }
 
 /** Returns the prefix that joins the namespaces of the process `inside` and drops all privileges. */
-function entryArguments(
-  inside: number,
-  { network }: SandboxOptions,
-  account: LocalAccount | undefined,
-): string[] {
+function entryArguments(inside: number, account: LocalAccount | undefined): string[] {
   const join = ['nsenter', `--target=${inside}`, '--mount', '--pid', '--ipc']
-  if (!network) join.push('--net')
+  const hasNetwork = namespaceOf(inside, 'net') !== namespaceOf(process.pid, 'net')
+  if (hasNetwork) join.push('--net')
   // The root of this sandbox belongs to root, not to the task.
   if (account) return [...join, '--', ...accountArguments(account)]
   // Without the variable, Perl warns about a locale that is not installed.
@@ -118,7 +115,13 @@ function entryArguments(
   }
   // nsenter joins the task's user namespace last, and the next exec then drops the capabilities.
   const own = [...join, '--user', '--preserve-credentials', '--']
-  return [...start, ...perl(enterOwner), String(inside), '--', ...own]
+  return [
+    ...start,
+    ...perl(enterOwner),
+    `/proc/${inside}/ns/${hasNetwork ? 'net' : 'ipc'}`,
+    '--',
+    ...own,
+  ]
 }
 
 function isRunning({ status, pid }: Task): boolean {
@@ -153,9 +156,9 @@ function firstInside(supervisor: number): number | undefined {
   return inside[0]?.pid
 }
 
-function namespaceOf(pid: number): string | undefined {
+function namespaceOf(pid: number, kind = 'pid'): string | undefined {
   try {
-    return readlinkSync(`/proc/${pid}/ns/pid`)
+    return readlinkSync(`/proc/${pid}/ns/${kind}`)
   } catch {
     return undefined
   }

@@ -44,13 +44,14 @@ export interface OpenIsolation {
  */
 export async function openIsolation(config: IsolationConfig): Promise<OpenIsolation> {
   const { limits, stateDirectory } = config
-  const { sandbox, error } = await openSandbox(config.sandbox)
+  const { sandbox, error, outboundError } = await openSandbox(config.sandbox)
   const groups = openMemoryGroups(limits?.processesMax)
   const report: Isolation = {
     sandbox: sandbox ? 'bubblewrap' : 'none',
     ...(error !== undefined && { sandboxFault: error }),
     memoryKeptBy: groups ? 'cgroups' : 'sampling',
-    connected: sandbox?.network ?? true,
+    connected: sandbox ? sandbox.outbound === true : true,
+    ...(outboundError !== undefined && { outboundFault: outboundError }),
   }
   if (!limits) return { sandbox, groups, prefix: [], report }
   const own = readFileSync('/proc/self/limits', 'latin1')

@@ -43,6 +43,8 @@ export interface Launcher {
   readonly taskQueue: TaskQueue
   readonly starter: Starter
   readonly sandbox: SandboxOptions | undefined
+  /** Stores the files with which guests resolve names. */
+  readonly namesDirectory: string
   /** Environment variables that all tasks inherit. */
   readonly environment: Readonly<Record<string, string>>
   readonly graceSeconds: number
@@ -298,7 +300,12 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent
   if (isSame && nowMs - recent.builtMs < wrapperAgeMsMax) return recent.wrapper
   const { tag, seenAt, account, readOnly, roots, home, image } = tranche.submission
-  const task = { directory, seenAt, account, readOnly, roots, home, image }
+  const isOutbound = tranche.submission.mayConnect && sandbox.outbound
+  const guest = tranche.submission.guest && {
+    network: isOutbound ? ('outbound' as const) : ('loopback' as const),
+    directory: launcher.namesDirectory,
+  }
+  const task = { directory, seenAt, account, readOnly, roots, home, image, guest }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
   argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
   const wrapper = shellText(argv, directory)

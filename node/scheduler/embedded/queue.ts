@@ -144,6 +144,8 @@ function areAlike(a: Submission, b: Submission): boolean {
     one.hasLargeInputs,
     one.image,
     one.asOwner,
+    one.guest,
+    one.mayConnect,
     one.startsEpochMs,
   ]
   return isDeepStrictEqual(parts(a), parts(b))

@@ -14,7 +14,8 @@ import {
 import { imageMounts, rootBinds, workingDirectoryOf } from './image-mounts.ts'
 import { inputLinkError } from './mount-aliases.ts'
 import { taskMounts } from './root-mounts.ts'
-import { checkSeenAt, sandboxImageRoot, type SandboxOptions } from './sandbox.ts'
+import { sandboxImageRoot } from './sandbox-mounts.ts'
+import { checkSeenAt, type SandboxOptions } from './sandbox.ts'
 import { restoreTaskSignals, taskSignals } from './signal-shield.ts'
 import type { RenamedVariables } from './task-variables.ts'
 

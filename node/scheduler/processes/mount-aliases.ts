@@ -69,7 +69,7 @@ export function inputLinkError(
 }
 
 /** Resolves the links in a path that the sandbox shows. */
-function resolved(path: string, empty: readonly string[]): string {
+export function resolved(path: string, empty: readonly string[]): string {
   const hidden = empty.map(followed)
   return path.split('/').reduce((parent, name) => {
     const next = join(parent, name)

@@ -58,9 +58,9 @@ export function maskArguments(
 }
 
 /** [HOST-11] Only some tasks have these files. nscd would answer before them. */
-export function ownerMounts(directory: string, hidden: readonly string[]): string[] {
+export function ownerMounts(directory: string, showsCache: boolean): string[] {
   const names = ['passwd', 'group', 'nsswitch.conf'].filter((name) => existsSync(`/etc/${name}`))
-  const hasCache = !hidden.includes('/run') && existsSync('/run/nscd/socket')
+  const hasCache = showsCache && existsSync('/run/nscd/socket')
   return [
     ...names.flatMap((name) => [
       '--ro-bind-try',

@@ -1,56 +1,36 @@
 // Builds the arguments that run a task of the embedded executor in a bubblewrap (bwrap) sandbox
 // and, with setpriv, as another account.
 //
-// A sandboxed task sees the system read-only; its own directory, writable and optionally at a
-// second path; and a private on-disk `/tmp` that is removed with that directory. It cannot see home
-// directories, the daemon's files, or the directories and processes of other tasks. The `system`
-// view also hides all other file systems, and with them any key backups. The task has no
-// capabilities and cannot gain any. A task that runs as root cannot see the system's sockets.
-// Network access is allowed unless it is disabled.
+// A sandboxed task sees the system's software read-only (sandbox-view.ts); its own directory,
+// writable and optionally at a second path; and a private on-disk `/tmp` that is removed with that
+// directory. It cannot see the daemon's files or the processes of other tasks. It has no
+// capabilities and cannot gain any. A guest also has a network of its own (guest-network.ts).
 //
 // Only options of bubblewrap 0.4.0 are used. bubblewrap creates directories with mode 0755, and
 // must start with SIGTERM ignored, because that signal is meant for the task (signal-shield.ts).
 
-import {
-  accessSync,
-  constants,
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readlinkSync,
-  realpathSync,
-} from 'node:fs'
-import { basename, dirname, join, normalize, relative, sep } from 'node:path'
-import { systemDirectories, systemDirectoryNames } from '../../../protocol/rules/jobs/roots.ts'
+import { realpathSync } from 'node:fs'
+import { normalize } from 'node:path'
+import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { messageOf } from '../../system/failure.ts'
-import {
-  SchedulerFailure,
-  type LocalAccount,
-  type Submission,
-  type TaskImage,
-  type TaskMount,
-} from '../driver.ts'
-import { unmergedDirectories } from '../system-entry.ts'
+import { SchedulerFailure, type Submission } from '../driver.ts'
 import { run } from './exec.ts'
+import { networkFd, outboundStart } from './guest-network.ts'
 import { changeRootArguments } from './image-entry.ts'
-import { imageMounts } from './image-mounts.ts'
-import { aliasError, inputLinkError, withoutHostLinks } from './mount-aliases.ts'
-import { mountArguments, outerMounts, ownerMounts, taskMounts } from './root-mounts.ts'
+import { aliasError, inputLinkError } from './mount-aliases.ts'
+import { taskMounts } from './root-mounts.ts'
+import { sandboxMounts, type Sandboxed } from './sandbox-mounts.ts'
+import { daemonPaths, outsideSoftware, type ViewOptions } from './sandbox-view.ts'
 import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
 import { expandingArguments } from './task-variables.ts'
 
-export interface SandboxOptions {
-  /** Directories to hide from tasks, such as the daemon's data directory. */
-  readonly hide: readonly string[]
-  /** Paths below hidden directories that tasks can still read. */
-  readonly show: readonly string[]
-  /** `system` exposes only the operating system, installed software and `show`. Default: `all`. */
-  readonly view?: 'system' | 'all'
-  /** Additional directories and files to hide, which may change while the daemon runs. */
-  readonly hideNow?: () => readonly string[]
+export interface SandboxOptions extends ViewOptions {
+  /** Whether tasks may use the network. Those of the site's own users then share the host's. */
   readonly network: boolean
+  /** Whether guests may connect to other machines. `openSandbox` clears it unless that works. */
+  readonly outbound?: boolean
   /** Command prefix, for example to set limits that apply only inside the sandbox. */
   readonly before?: readonly string[]
   /** Command prefix that restores the default SIGTERM action. Set by `openSandbox`. */
@@ -61,67 +41,14 @@ export interface SandboxOptions {
   readonly changeRoot?: readonly string[]
 }
 
-interface Sandboxed {
-  readonly directory: string
-  readonly seenAt?: string | undefined
-  readonly account?: LocalAccount | undefined
-  readonly readOnly?: readonly string[] | undefined
-  readonly roots?: readonly TaskMount[] | undefined
-  readonly home?: string | undefined
-  readonly image?: TaskImage | undefined
-}
-
-/** The path in the sandbox at which a task's image is mounted. */
-export const sandboxImageRoot = '/.gridnode-image'
-
-const hiddenAlways = ['/home', '/root', '/var/tmp']
-/**
- * The services behind these sockets trust a root process even without capabilities; the service
- * manager would start any program for it. Name resolution files remain visible.
- */
-const hiddenFromRoot = '/run'
-const shownToRoot = ['stub-resolv.conf', 'resolv.conf']
-  .map((name) => `/run/systemd/resolve/${name}`)
-  .concat('/run/NetworkManager/resolv.conf', '/run/resolvconf')
-/** The `system` view also includes the common installation roots of software. */
-const systemView = [
-  ...systemDirectoryNames.map((name) => `/${name}`),
-  '/opt',
-  '/app',
-  '/apps',
-  '/appl',
-  '/sw',
-  '/soft',
-  '/software',
-  '/spack',
-  '/cvmfs',
-  '/nix',
-  '/gnu',
-  '/snap',
-]
-/** Parts of /var that programs read: user lookups, font and TeX caches, package databases. */
-const systemState = [
-  'lib/sss/pipes',
-  'lib/sss/mc',
-  'lib/alternatives',
-  'lib/dpkg',
-  'lib/rpm',
-  'lib/texmf',
-  'lib/ghc',
-  'lib/gems',
-  'lib/ca-certificates',
-  'cache/fontconfig',
-].map((path) => `/var/${path}`)
-/** Maximum number of entries that are exposed when a directory is replaced by a copy. */
-const entriesMax = 1_024
-
-/** Subdirectory of the task directory that is mounted as /tmp. */
-export const temporaryName = join('.gridnode', 'tmp')
+export { temporaryName } from './sandbox-mounts.ts'
 
 interface OpenedSandbox {
   readonly sandbox?: SandboxOptions
   /** With `auto`: the reason why bubblewrap does not work although it is installed. */
   readonly error?: string
+  /** The reason why guests have no outbound connections although the options permit them. */
+  readonly outboundError?: string
 }
 
 /**
@@ -152,9 +79,17 @@ async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
     const works = (await commandError([...empty, ...restore, 'true'])) === undefined
     if (!works) continue
     const expandsVariables = restore[0] === 'env' && (await canExpand(restore))
-    return { sandbox: { ...options, restore, expandsVariables, ...(await probeChangeRoot(empty)) } }
+    const sandbox = { ...options, restore, expandsVariables, ...(await probeChangeRoot(empty)) }
+    const outboundError = options.outbound ? await probeOutbound(empty) : undefined
+    if (outboundError === undefined) return { sandbox }
+    return { sandbox: { ...sandbox, outbound: false }, outboundError }
   }
   return { error: noRestoreToolMessage }
+}
+
+function probeOutbound([, ...sandbox]: readonly string[]): Promise<string | undefined> {
+  const { prefix, options } = outboundStart(true)
+  return commandError([...prefix, 'bwrap', ...options, ...sandbox, 'true'], 'the test')
 }
 
 /** Returns whether env(1) expands a variable into one argument, without interpreting its value. */
@@ -176,10 +111,12 @@ async function probeChangeRoot(
   return {}
 }
 
-async function commandError(argv: readonly string[]): Promise<string | undefined> {
+async function commandError(argv: readonly string[], name = 'bwrap'): Promise<string | undefined> {
   try {
     const { code, stderr } = await run(argv, { timeoutMs: 10_000 })
-    return code === 0 ? undefined : `bwrap exited with code ${code}: ${stderr.trim().slice(0, 200)}`
+    return code === 0
+      ? undefined
+      : `${name} exited with code ${code}: ${stderr.trim().slice(0, 200)}`
   } catch (error) {
     return messageOf(error)
   }
@@ -198,13 +135,13 @@ export function checkSeenAt(seenAt: string): string | undefined {
 
 /** Returns an error if a symbolic link of this machine or the job would misplace a task's mount. */
 export function checkMounts(
-  { hide, hideNow }: SandboxOptions,
+  options: SandboxOptions,
   { seenAt, roots = [], image, readOnly = [], tasks, inputTree }: Submission,
 ): string | undefined {
   if (seenAt === undefined) return undefined
   const own = image ? [] : roots.filter(({ kind }) => kind !== 'original')
   const mounts = taskMounts(normalize(seenAt), own)
-  const empty = ['/tmp', ...hiddenAlways, ...hide, ...(hideNow?.() ?? [])]
+  const empty = ['/tmp', ...outsideSoftware(), ...daemonPaths(options)]
   const trees = [...tasks, ...(inputTree ? [{ directory: inputTree.files }] : [])]
   return (
     (image ? undefined : aliasError(mounts, empty)) ??
@@ -214,13 +151,11 @@ export function checkMounts(
 
 /** Returns an error if one of the directories would expose a directory that the sandbox hides. */
 export function checkReadOnly(
-  { hide, hideNow }: SandboxOptions,
+  options: SandboxOptions,
   readOnly: readonly string[],
 ): string | undefined {
-  const hidden = [...hide, ...(hideNow?.() ?? [])].flatMap((path) =>
-    existsSync(path) ? [realpathSync(path)] : [],
-  )
-  const exposing = readOnly.find((one) => hidden.some((path) => path === one || isBelow(path, one)))
+  const hidden = daemonPaths(options).map((path) => realpathSync(path))
+  const exposing = readOnly.find((one) => hidden.some((path) => isInside(path, one)))
   return exposing && `cannot show ${exposing} to a task: it contains files of the daemon`
 }
 
@@ -236,7 +171,7 @@ const initArguments = [
   '--',
   '/bin/sh',
   '-c',
-  'trap : INT; exec 3>&2 2>/dev/null; (exec "$@" 2>&3 3>&-); exit $?',
+  `trap : INT; exec 3>&2 2>/dev/null; (exec "$@" 2>&3 3>&- ${networkFd}>&-); exit $?`,
   firstProcess,
 ]
 
@@ -269,126 +204,22 @@ export function streamArguments({ account, directory, seenAt, image }: Sandboxed
 }
 
 function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>): string[] {
-  const { directory, image } = task
-  // With an image, these are mounted only inside it.
-  const { seenAt, readOnly = [] } = image ? {} : task
-  // Directories below /tmp or another hidden directory are hidden along with it.
-  const isRoot = process.getuid?.() === 0 && !task.account
-  const fromRoot = isRoot ? [hiddenFromRoot] : []
-  // A task in an image sees nothing else. Mounts that the wrappers do not need only slow its start.
-  const isSystem = options.view === 'system' || image !== undefined
-  const top = readdirSync('/', { withFileTypes: true })
-  const topDirectories = top.filter((entry) => entry.isDirectory()).map(({ name }) => `/${name}`)
-  // Top-level symbolic links, such as /home to /usr/home, reveal nothing by themselves.
-  const foreign = !isSystem
-    ? []
-    : topDirectories.filter((path) => path !== '/tmp' && !systemView.includes(path))
-  const foreignFiles = isSystem ? top.filter((entry) => entry.isFile()) : []
-  const all = [
-    ...new Set([
-      ...hiddenAlways,
-      ...fromRoot,
-      ...foreign,
-      ...options.hide,
-      ...(options.hideNow?.() ?? []),
-    ]),
-  ].filter((path) => existsSync(path))
-  const shown = [...(isSystem && !image ? systemState : []), ...options.show]
-  // A path in `show` may contain the data directory or a backup.
-  const covered = all.filter(
-    (path) =>
-      !foreign.includes(path) &&
-      !hiddenAlways.includes(path) &&
-      shown.some((one) => isBelow(path, one)),
-  )
-  const hidden = all.filter((path) => !['/tmp', ...all].some((other) => isBelow(path, other)))
-  const ownRoots = task.roots?.filter(({ kind }) => kind !== 'original')
-  const empty = ['/tmp', ...hidden]
-  const seen =
-    seenAt === undefined ? [] : withoutHostLinks(taskMounts(normalize(seenAt), ownRoots), empty)
-  const outer = outerMounts(seen)
-  const mountPoints = directory === undefined ? [] : [directory, ...outer.map(({ path }) => path)]
-  const closed = [...hidden, ...mountPoints, ...readOnly].flatMap((path) =>
-    empty.some((one) => isBelow(path, one)) ? [] : (unreadableAncestor(path) ?? []),
-  )
-  const missing = mountPoints.flatMap((path) => baseToRebuild(path, empty) ?? [])
-  // A file or link cannot be mounted over an entry of the host.
-  const leaves = outer.filter((one) => one.isFile || one.kind === 'link').map(({ path }) => path)
-  const replaced = leaves.filter((path) => !empty.some((one) => isBelow(path, one)))
-  missing.push(...replaced.map(dirname).filter((path) => path !== '/' && existsSync(path)))
-  const leavesIn = (parent: string): string[] =>
-    leaves.filter((path) => dirname(path) === parent).map((path) => basename(path))
-  const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
-  // The sandbox's root is an empty file system, so a top-level directory is hidden without a mount.
-  const blank = hidden.filter((path) => topDirectories.includes(path))
-  const omitted = [...blank, '/dev', '/proc', '/sys', '/tmp', ...(image ? ['/boot'] : [])]
-  // bubblewrap rereads the mount table for every bind, and /sys adds the most entries to it. It is
-  // therefore mounted last, unless another mount is inside it.
-  const sys = readable(image || blank.includes('/sys') ? [] : ['/sys'])
-  const isSysNeeded = [...all, ...shown, ...readOnly].some((path) => leadsInto(path, ['/sys']))
-  const roots = ['/', ...empty, ...rebuilt, ...covered]
-  const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
-  const inputs = (paths: readonly string[]): string[] =>
-    paths.flatMap((path) => [...parentArguments(path, roots), '--ro-bind', path, path])
-  const unmerged = unmergedDirectories(task.roots)
-  const mounts = [
-    ...(image
-      ? ['/dev', '/proc'].flatMap((path) => ['--symlink', `${sandboxImageRoot}${path}`, path])
-      : ['--dev', '/dev', '--proc', '/proc']),
-    ...entriesOf('/', [
-      ...omitted.map((path) => path.slice(1)),
-      ...foreignFiles.map(({ name }) => name),
-      ...leavesIn('/'),
-      ...unmerged.map((path) => path.slice(1)),
-    ]),
-    ...unmerged.flatMap((path) => ['--ro-bind', existsSync(path) ? path : '/lib', path]),
-    ...(isSysNeeded ? sys : []),
-    // These must precede the hidden paths, which they would otherwise expose.
-    ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path, leavesIn(path))]),
-    ...blank.filter((path) => !leaves.includes(path)).flatMap((path) => ['--dir', path]),
-    ...hidden.filter((path) => !leadsInto(path, blank)).flatMap(hiding),
-    ...(foreign.includes('/var') ? ['--tmpfs', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
-    ...readable(isRoot ? shownToRoot : []),
-    ...shown
-      .filter((path) => !inTmp(path) && existsSync(path))
-      .flatMap((path) => [...parentArguments(path, roots), ...readable([path])]),
-    ...(directory === undefined || image
-      ? ['--tmpfs', '/tmp']
-      : ['--bind', join(directory, temporaryName), '/tmp']),
-    // These must follow the task's own /tmp, which would otherwise cover them.
-    ...readable(options.show.filter(inTmp)),
-    ...covered.flatMap(hiding),
-    ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
-    ...inputs(readOnly.filter((path) => !isNested(path))),
-    ...(directory === undefined
-      ? []
-      : [
-          ...parentArguments(directory, roots),
-          '--bind',
-          directory,
-          directory,
-          ...seen.flatMap((one) => [
-            ...(outer.includes(one) ? parentArguments(one.path, roots) : []),
-            ...mountArguments(one, directory),
-          ]),
-        ]),
-    // These must follow the task's directory, which would otherwise cover them.
-    ...inputs(readOnly.filter(isNested)),
-    ...(image && directory !== undefined
-      ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
-      : []),
-    ...(directory !== undefined && task.roots && !image ? ownerMounts(directory, all) : []),
-    ...(isSysNeeded ? [] : sys),
-  ]
+  const { directory, guest } = task
+  const outbound = guest?.network === 'outbound' ? outboundStart() : undefined
+  const isClosed = guest ? !outbound : !options.network
   return [
-    ...bubblewrapWith(mounts, task),
+    ...(outbound?.prefix ?? []),
+    ...bubblewrapWith(sandboxMounts(options, task), task),
+    ...(outbound?.options ?? []),
     '--die-with-parent',
     '--unshare-pid',
     '--unshare-ipc',
     '--cap-drop',
     'ALL',
-    ...(options.network ? [] : ['--unshare-net']),
-    ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
+    ...(isClosed ? ['--unshare-net'] : []),
+    ...(directory === undefined || task.account
+      ? []
+      : ['--chdir', (task.image ? undefined : task.seenAt) ?? directory]),
     '--setenv',
     'HOME',
     sandboxHome(task),
@@ -396,93 +227,4 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     'TMPDIR',
     '/tmp',
   ]
-}
-
-function hiding(path: string): string[] {
-  const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile()
-  return isFile ? ['--ro-bind', '/dev/null', path] : ['--tmpfs', path]
-}
-
-function readable(paths: readonly string[]): string[] {
-  return paths.flatMap((path) => ['--ro-bind-try', path, path])
-}
-
-/** Returns whether the path, with symbolic links resolved, is in one of the directories. */
-function leadsInto(path: string, directories: readonly string[]): boolean {
-  try {
-    const real = `${realpathSync.native(path)}/`
-    return directories.some((one) => real.startsWith(`${one}/`))
-  } catch {
-    return false
-  }
-}
-
-function inTmp(path: string): boolean {
-  return isBelow(normalize(path), '/tmp')
-}
-
-/**
- * Returns the directory that must be replaced by a copy so that `path` can be created. bubblewrap
- * can create directories only in its own file systems, so for a nonexistent `path` this is its
- * nearest existing ancestor.
- */
-function baseToRebuild(path: string, empty: readonly string[]): string | undefined {
-  if (empty.some((one) => isBelow(path, one)) || existsSync(path)) return undefined
-  let base = dirname(path)
-  while (!existsSync(base)) base = dirname(base)
-  return base === '/' ? undefined : base
-}
-
-/**
- * Returns the first ancestor of `path` that is searchable but not readable. Since 0.12, bubblewrap
- * cannot traverse it, so it is replaced by a directory with only the entries that the sandbox
- * needs.
- */
-function unreadableAncestor(path: string): string | undefined {
-  let here = '/'
-  for (const name of relative('/', dirname(path)).split(sep)) {
-    here = join(here, name)
-    if (!existsSync(here)) return undefined
-    if (!isReadable(here)) return here
-  }
-  return undefined
-}
-
-function isReadable(directory: string): boolean {
-  try {
-    accessSync(directory, constants.R_OK)
-    return true
-  } catch {
-    return false
-  }
-}
-
-/**
- * Returns the arguments that create the parent directories of `path`, accessible to all accounts.
- */
-function parentArguments(path: string, roots: readonly string[]): string[] {
-  const root = roots.filter((one) => isBelow(path, one)).sort((a, b) => b.length - a.length)[0]
-  if (root === undefined) return []
-  const args: string[] = []
-  let here = root
-  for (const name of relative(root, path).split(sep).slice(0, -1)) {
-    here = join(here, name)
-    args.push('--dir', here)
-  }
-  return args
-}
-
-function isBelow(path: string, directory: string): boolean {
-  const subpath = relative(directory, path)
-  return subpath !== '' && subpath !== '..' && !subpath.startsWith(`..${sep}`)
-}
-
-function entriesOf(directory: string, except: readonly string[] = []): string[] {
-  const all = isReadable(directory) ? readdirSync(directory) : []
-  const names = all.filter((name) => !except.includes(name))
-  return names.slice(0, entriesMax).flatMap((name) => {
-    const path = join(directory, name)
-    const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()
-    return isLink ? ['--symlink', readlinkSync(path), path] : ['--ro-bind-try', path, path]
-  })
 }

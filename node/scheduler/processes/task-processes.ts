@@ -6,6 +6,7 @@
 
 import { existsSync, openSync, readlinkSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
+import { networkProgram } from './guest-network.ts'
 import {
   commandOf,
   readDescendants,
@@ -26,7 +27,7 @@ export interface Member {
 }
 
 /** Wrapper programs. Terminating them would also terminate the command. */
-const wrapperPrograms: ReadonlySet<string> = new Set(['bwrap', 'setpriv', 'env'])
+const wrapperPrograms: ReadonlySet<string> = new Set(['bwrap', 'setpriv', 'env', networkProgram])
 /** Killing is repeated, because a process may fork while the others are being killed. */
 const roundsMax = 8
 /**

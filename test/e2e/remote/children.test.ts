@@ -38,7 +38,7 @@ const allowed = [...small, '--sites', 'b.example', '--may-submit', '500', '--no-
 
 t.before(async (ctx) => {
   if (spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status !== 0) ctx.skip('needs bubblewrap')
-  const sandbox = { 'scheduler.sandbox': '"bubblewrap"', 'scheduler.sandbox_view': '"system"' }
+  const sandbox = { 'scheduler.sandbox': '"bubblewrap"' }
   federation = await openFederation(ctx, {
     sites: [
       { name: 'b.example', cores: 4, set: sandbox },

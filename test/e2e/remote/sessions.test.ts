@@ -129,7 +129,8 @@ t(
   async (ctx) => {
     const [own, foreign, closed] = [await freePort(), await freePort(), await freePort()]
     await asAnotherUser(ctx, `s = socket.create_server(("127.0.0.1", ${foreign})); print("up")`)
-    const job = await submit(serverScript, ['--sites', 'sandboxed'], own)
+    // A guest in a sandbox has no foreign ports [ISOLATE-2].
+    const job = await submit(serverScript, ['--sites', 'plain'], own)
     const forwarding = forward(ctx, job, `0:${own}`)
     const local = await forwarding.port()
     const failures = await Promise.all([

@@ -48,7 +48,6 @@ t('has a default for every key except the name and the addresses', () => {
     walltimeSecondsMax: 86_400,
     sandbox: 'auto',
     sandboxShow: [],
-    sandboxView: 'all',
     sandboxNetwork: true,
     limits: { processesMax: 10_000, openFilesMax: 65_536 },
     speedPermille: 1_000,
@@ -66,7 +65,7 @@ t('the documented defaults are the actual ones', () => {
 t('the file that init writes sets only a few keys, and names the reference', () => {
   const text = configText(choices, machine)
   const written = read(text)
-  assert.equal(text.match(/^\w+ = /gm)?.length, 14)
+  assert.equal(text.match(/^\w+ = /gm)?.length, 13)
   assert.match(text, "'gridnode help config'")
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
@@ -81,7 +80,6 @@ t('the file that init writes sets only a few keys, and names the reference', () 
   const unset = text
     .replace(/^(default_limit|default_budget|walltime_max|allow|fair_share|in_place) = .*\n/gm, '')
     .replace('\nshared = false\n', '\n')
-    .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)
 })
 

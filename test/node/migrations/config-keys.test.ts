@@ -238,3 +238,21 @@ t('an edit after a downgrade is not discarded', (ctx) => {
   assert.throws(() => migrate(directory), /was edited after the downgrade/)
   assert.equal(contentOf(directory, 'gridnode.toml'), edited)
 })
+
+t('a removed key is dropped in every form, with a warning', () => {
+  const forms = [
+    [
+      '[scheduler]\nsandbox_view = "all"\ncores = 1',
+      '[scheduler]\n# sandbox_view = "all"\ncores = 1',
+    ],
+    ['scheduler.sandbox_view = """\nall"""', '# scheduler.sandbox_view = """\n# all"""'],
+    ['scheduler = { sandbox_view = "all", cores = 1 }', 'scheduler = { cores = 1 }'],
+    ['scheduler = { cores = 1, sandbox_view = "system" }', 'scheduler = { cores = 1 }'],
+    ['scheduler = {sandbox_view = "all"}', 'scheduler = {}'],
+  ] as const
+  for (const [old, now] of forms) {
+    const { text, renamed } = withCurrentNames('f', old)
+    assert.equal(text, now)
+    assert.match(renamed!.join(), /sandbox_view.*sandbox_paths/)
+  }
+})

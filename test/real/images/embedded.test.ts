@@ -31,7 +31,13 @@ async function openDriver(ctx: Context, { isSandboxed = true } = {}): Promise<Em
     speedPermille: 1_000,
     graceSeconds: 300,
     ...(isSandboxed && {
-      sandbox: { kind: 'bubblewrap', hide: [stateDirectory], show: [], network: true },
+      sandbox: {
+        kind: 'bubblewrap',
+        hide: [stateDirectory],
+        show: [],
+        network: true,
+        outbound: true,
+      },
     }),
   })
   await driver.start()
@@ -55,6 +61,16 @@ t('a task runs in its image inside the sandbox, and leaves the image unchanged',
   const image = busyboxImage(ctx, 'bubblewrap')
   await checkImageTask(ctx, await openDriver(ctx), { image })
   assert.equal(readdirSync(image.root), ['bin', 'opt'])
+})
+
+t('[ISOLATE-2] a guest in an image has a network of its own', async (ctx) => {
+  const more = { image: busyboxImage(ctx, 'bubblewrap'), guest: true, mayConnect: true } as const
+  const driver = await openDriver(ctx)
+  if (!isRoot && !driver.isolation?.connected) ctx.skip('needs slirp4netns and /dev/net/tun')
+  const script = 'grep -o "[a-z0-9]*:" /proc/net/dev; grep -c "^127.*$(uname -n)" /etc/hosts'
+  const task = await submitScript(ctx, driver, script, more)
+  await task.ended()
+  assert.equal(task.output(), 'lo:\ntap0:\n1\n')
 })
 
 t('a task runs in its image under a job account and at the submission path', async (ctx) => {

@@ -41,6 +41,7 @@ function trace(ctx: Context, command: readonly string[], sandbox?: SandboxOption
       taskQueue,
       starter: { ...openStarter(), start: (work) => void (input += work.input) },
       sandbox,
+      namesDirectory: records,
       environment,
       graceSeconds: 1,
       groups: undefined,
@@ -74,7 +75,7 @@ t('a task without a sandbox executes only its program, and never a shell builtin
 t(
   'the sandbox executes only three helper programs, and hides /var without an extra mount',
   async (ctx) => {
-    const config = { kind: 'auto', hide: [], show: [], view: 'system', network: true } as const
+    const config = { kind: 'auto', hide: [], show: [], network: true } as const
     const { sandbox } = await openSandbox(config)
     if (!sandbox?.expandsVariables) ctx.skip('needs bubblewrap and coreutils 8.31')
     const { programs, stdout, firstCall } = trace(ctx, ['printenv', 'COLOR', 'LC_ALL'], sandbox)

@@ -15,7 +15,7 @@ const t = suite('[ROOT-5] writes outside the directory of a task')
 
 type Prefix = (directory: string, seenAt: string, roots?: TaskMount[]) => readonly string[]
 
-const sandbox = { hide: [], show: [], network: true, view: 'system' } as const
+const sandbox = { hide: [], show: [], network: true } as const
 const prefixes: Readonly<Record<string, Prefix>> = {
   dash: (_, seenAt, roots = []) => viewArguments(seenAt, { roots }).with(0, 'dash'),
   bash: (_, seenAt, roots = []) => viewArguments(seenAt, { roots }).with(0, 'bash'),
