@@ -217,6 +217,9 @@ function meaningOf(name: string, value: string | number, { scheduler }: OfferRow
   const meanings: Record<string, string | false> = {
     'additions=1': "jobs get what their home's prologs add",
     'chooses_gpus=1': 'selects a GPU type for jobs that name none',
+    'guest_network=private': "guests cannot reach the node's loopback",
+    'guest_network=shared': "the account and the site's firewall are the boundary",
+    'sandbox=bubblewrap': 'tasks see only software and their own files',
     'sandbox=none':
       traitsOf(scheduler).sandbox === 'none' && 'scheduler.bubblewrap does not isolate tasks',
   }

@@ -42,6 +42,8 @@ export interface HealthFacts {
   readonly strayJobs?: readonly StrayJobRow[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined
+  /** Why guests cannot connect to other machines although the configuration permits it. */
+  readonly outboundFault?: string | undefined
   /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
   /** What job data leaves free on that file system, and the cached data there that can make way. */

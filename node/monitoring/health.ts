@@ -20,6 +20,7 @@ import { policyOf } from '../../protocol/rules/ledger/tables.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
 import type { DriverCheck, DriverFinding as Found } from '../scheduler/driver.ts'
+import { outboundAdvice } from '../scheduler/isolation.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
@@ -125,7 +126,9 @@ const checks: Readonly<Checks> = {
   preemption: ({ preemptionFault }) => preemptionFault,
   isolation: ({ exposure }) => exposure,
 
-  sandbox({ sandboxFault }) {
+  sandbox({ sandboxFault, outboundFault }) {
+    if (outboundFault !== undefined)
+      return { text: `guests have no network: ${outboundFault}`, todo: outboundAdvice }
     if (sandboxFault === undefined) return undefined
     return {
       text: `tasks run without a sandbox and can read this site's keys: ${sandboxFault}`,

@@ -148,6 +148,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       lacksInPlace:
         accounts.inPlace === undefined && traitsOf(parts.config().scheduler.kind).seesSiteFiles,
       strayJobs: parts.pool.strays(),
+      outboundFault: parts.driver.isolation?.outboundFault,
       sandboxFault: parts.driver.isolation?.sandboxFault,
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,

@@ -170,6 +170,7 @@ export interface ProbeCheck {
     | 'start'
     | 'directory'
     | 'account'
+    | 'isolation'
     | 'programs'
     | 'bubblewrap'
     | 'images'

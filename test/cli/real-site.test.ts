@@ -124,6 +124,8 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   assert.equal([offer?.site, offer?.own], ['a.example', true])
   assert.match(String(offer?.attributes['sandbox']), /^(bubblewrap|none)$/)
   assert.match(String(offer?.attributes['memory_kept_by']), /^(cgroups|sampling)$/)
+  const network = offer?.attributes['sandbox'] === 'none' ? 'shared' : 'private'
+  assert.equal(offer?.attributes['guest_network'], network)
   assert.equal(offer?.attributes['connectivity_out'], 'true')
   assert.equal((await alice.run('ledger', 'export', 'books')).code, 0)
   const verified = await alice.run('verify', 'books')

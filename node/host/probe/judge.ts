@@ -9,8 +9,14 @@ import { formatBytes, formatDuration, mebibyte, plural } from '../../../protocol
 import { distributionOf } from '../../../protocol/rules/jobs/platform/distribution.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
-import { chunksOf, type ApptainerMode, type LocalAccount } from '../../scheduler/driver.ts'
+import {
+  chunksOf,
+  type ApptainerMode,
+  type Isolation,
+  type LocalAccount,
+} from '../../scheduler/driver.ts'
 import { parseAvailable } from '../platform/module-output.ts'
+import { isolationVerdict } from './isolation.ts'
 import { cleanupPrograms, requiredPrograms, type Report } from './script.ts'
 import type { Target } from './targets.ts'
 
@@ -20,6 +26,7 @@ export interface Promises {
   /** Whether the keys of [scheduler] for batch schedulers apply. */
   readonly isBatch: boolean
   readonly hasSandbox: boolean
+  readonly isolation?: Isolation | undefined
   readonly bubblewrap: boolean
   readonly apptainer?: ApptainerMode | undefined
   /** Why the installation has no recorder, and where to get it. */
@@ -137,6 +144,11 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     return ok(`runs as ${user || `uid ${uid}`}${site.hasSandbox ? ', in a sandbox' : ''}`)
   },
 
+  isolation({ account, site }) {
+    const hasView = site.bubblewrap || !!site.apptainer
+    return isolationVerdict({ ...site, hasAccount: !!account, hasView })
+  },
+
   programs({ report, account, site }) {
     const lacking = (names: readonly string[]): string =>
       names.filter((name) => report.get('missing')?.includes(name)).join(', ')
@@ -149,7 +161,7 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
       errorOf(report, 'recorder')
     ) {
       return problem(
-        'tasks cannot be recorded, so guest jobs that have a home run again there',
+        'tasks cannot be recorded, so checked jobs do not start',
         site.missingRecorder ??
           "permit ptrace (kernel.yama.ptrace_scope 0 or 1) and seccomp, on nodes of the daemon's architecture",
       )

@@ -61,6 +61,7 @@ export async function promisesOf(site: ProbedSite, capacity: Capacity): Promise<
     isBatch: tasksRun === 'cluster' && sandbox === 'none',
     missingRecorder: missingRecorder(),
     hasSandbox: sandbox === 'pod' || driver.isolation?.sandbox === 'bubblewrap',
+    isolation: driver.isolation,
     bubblewrap: driver.abilities.seenAt && !driver.abilities.apptainer,
     apptainer: driver.abilities.apptainer,
     memoryEnforced: driver.abilities.memoryEnforced,

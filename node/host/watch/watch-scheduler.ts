@@ -124,11 +124,14 @@ function extendedCapacity(
 /** Returns the isolation attributes, under the names that job requirements use. */
 function isolationAttributes({ kind, isolation, abilities }: Driver): CapacityMore['attributes'] {
   const byScheduler = abilities.memoryEnforced ? 'scheduler' : 'none'
+  const traits = traitsOf(kind)
+  const sandbox = traits.sandbox === 'pod' ? 'pod' : (isolation?.sandbox ?? 'none')
   return [
-    {
-      name: 'sandbox',
-      value: traitsOf(kind).sandbox === 'pod' ? 'pod' : (isolation?.sandbox ?? 'none'),
-    },
+    { name: 'sandbox', value: sandbox },
+    // The hosts of another federation decide for themselves.
+    ...(traits.tasksRun === 'forwarded'
+      ? []
+      : [{ name: 'guest_network', value: sandbox === 'none' ? 'shared' : 'private' }]),
     { name: 'memory_kept_by', value: isolation?.memoryKeptBy ?? byScheduler },
     ...(isolation ? limitAttributes(isolation) : []),
     ...(abilities.apptainer === 'setuid'

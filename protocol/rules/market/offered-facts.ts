@@ -28,6 +28,8 @@ const machineFields = {
   /** The model that the configuration names, or the only one that the scheduler has. */
   gpu_model: optional(value),
   sandbox: optional(value),
+  /** [ISOLATE-2] `private` if each guest has a network namespace, and otherwise `shared`. */
+  guest_network: optional(value),
   memory_kept_by: optional(value),
   processes_per_task_max: optional(count),
   open_files_max: optional(count),

@@ -141,6 +141,7 @@ function factsOf(offer: OfferRow): readonly (readonly [string, string])[] {
 }
 
 const attributeNames: Readonly<Record<string, string>> = {
+  guest_network: 'network of guests',
   memory_kept_by: 'memory limited by',
   processes_per_task_max: 'max processes per task',
   open_files_max: 'max open files',

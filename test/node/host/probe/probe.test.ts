@@ -106,10 +106,31 @@ const unit = { cores: 1, nodes: [{ cores: 64, memory_mib: 256 * 1024 }] }
 const [wholeNodes] = targetsOf(cluster({ unit }), [])
 const account = { name: 'grid1', uid: 2001, gid: 2001, home: '/', groups: [] }
 
+function embedded(given: Partial<NonNullable<Promises['isolation']>>): Partial<Promises> {
+  const isolation = { sandbox: 'bubblewrap', memoryKeptBy: 'sampling', connected: true } as const
+  const hasSandbox = given.sandbox !== 'none'
+  return { isBatch: false, hasSandbox, isolation: { ...isolation, ...given } }
+}
+
 const cases: readonly (readonly [string, string, RegExp, Partial<Promises>?, Target?])[] = [
   ['directory', 'write 0 \nexecute 126 Permission denied', /^problem cannot run .*denied → .*exec/],
   ['account', 'user grid1\nuid 3001', /^problem .*uid 3001.* → .*same IDs/],
   ['account', 'user grid1\nuid 2001\nreads_keys yes', /^problem .*keys/],
+  ['isolation', '', /^ok no sandbox: .*loopback.*job account.*recorder/, { bubblewrap: true }],
+  ['isolation', '', /^ok no sandbox: .*no checked jobs/],
+  ['isolation', '', /^ok guests see only .* with outbound/, embedded({})],
+  [
+    'isolation',
+    '',
+    /^note .*without outbound connections \(absent\) → install slirp4netns/,
+    embedded({ connected: false, outboundFault: 'absent' }),
+  ],
+  [
+    'isolation',
+    '',
+    /^note no sandbox \(denied\): .*loopback.* → .*user namespaces/,
+    embedded({ sandbox: 'none', sandboxFault: 'denied' }),
+  ],
   ['programs', 'recorder 1 ', /^problem tasks cannot be recorded/, { bubblewrap: true }],
   [
     'programs',
