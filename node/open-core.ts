@@ -3,7 +3,6 @@
 
 import { join, resolve } from 'node:path'
 import type { Write } from '../protocol/base/tables.ts'
-import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
 import { isMetricsRequest } from '../protocol/rules/jobs/metrics/metrics-request.ts'
@@ -18,12 +17,7 @@ import { taskProgramOf } from './config/task-program.ts'
 import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
 import { openGainRecords, type GainRecords } from './home/gain/gain-records.ts'
-import {
-  nativeSchedulerOf,
-  watchNative,
-  type NativeScheduler,
-  type NativeWatch,
-} from './home/native/watch-native.ts'
+import { watchNative, type NativeWatch } from './home/native/watch-native.ts'
 import { watchPrivacy, type PrivacyWatch } from './home/native/watch-privacy.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
@@ -32,10 +26,8 @@ import { openTicketService, type TicketService } from './home/ticket-service.ts'
 import { KeptTasks } from './host/accounts/kept-tasks.ts'
 import { explainDenial, openOwnershipCheck } from './host/accounts/ownership-check.ts'
 import { PoolKeeper } from './host/accounts/pool-keeper.ts'
-import { withHistory } from './host/accounts/recording-driver.ts'
 import { withJobAccounts } from './host/accounts/sudo-workspace.ts'
 import { openBidder } from './host/capacity/bidder.ts'
-import { withGuestCores } from './host/capacity/guest-cores.ts'
 import { openSpoolSpace } from './host/capacity/spool-space.ts'
 import { relaySocket } from './host/children/relay-socket.ts'
 import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
@@ -58,17 +50,16 @@ import { openPayerReplays, payerBounds } from './ledger/replay-payer.ts'
 import { holdEvents } from './loop/hold-events.ts'
 import { openLanes, type Lanes } from './loop/lanes.ts'
 import { createLoop, type Loop, type LoopPorts } from './loop/loop.ts'
-import { get, viewOf } from './loop/tables.ts'
+import { get } from './loop/tables.ts'
 import { openWatchers, type Watchers } from './loop/watchers.ts'
 import { openMembershipLog } from './monitoring/governance-findings.ts'
 import { openTally, type Tally } from './monitoring/tally.ts'
 import type { Network } from './net/interface.ts'
-import { checkConfigUsable, openDriver } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
 import type { Storage, StorageParts } from './open-storage.ts'
 import { probeName } from './overflow/setup/self-test/probe.ts'
 import { perform, type PerformParts } from './perform.ts'
-import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
+import { type MeasuredDriver } from './scheduler/measured-driver.ts'
 import { membersOf } from './self.ts'
 import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { keyPath } from './site/identity.ts'
@@ -76,10 +67,11 @@ import { openJobsSpace, type JobsSpace } from './staging/jobs-space.ts'
 import { resultBytesMax } from './staging/space/default-limits.ts'
 import { keepHeadroom } from './staging/space/headroom.ts'
 import { openWorkspace } from './staging/workspace.ts'
+import { startDriver } from './start-driver.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
 import { clock } from './system/clock.ts'
 import { openCounters, type Counters } from './system/counters.ts'
-import { messageOf, Problem } from './system/failure.ts'
+import { messageOf } from './system/failure.ts'
 import { Listeners } from './system/listeners.ts'
 import { openMeasurements, type Measurements } from './system/measurements.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
@@ -398,38 +390,6 @@ function openChildren(
         : network.request(home, text, { timeoutMs: ticketTimeoutMs, signal }),
   })
   return opened.add(submission, (one) => one.stop())
-}
-
-async function startDriver(
-  { directory, config, current, logger, tables, self, store }: CoreParts,
-  opened: Opened,
-  measures: Measurements,
-): Promise<{ readonly driver: MeasuredDriver; readonly native: NativeScheduler | undefined }> {
-  const rentals = {
-    siteId: `${self.federation} ${self.site}`,
-    isOffered: () => current.config.rentals !== undefined,
-  }
-  const plain = openDriver(config, { directory, rentals, federation: self.federation })
-  const measured = measuredDriver(plain, measures.scheduler)
-  const driver = opened.add(
-    withGuestCores(withHistory(measured, { store, logger }), {
-      stateDirectory: join(directory, config.scheduler.kind, 'guests'),
-      logger,
-      coresMax: () => current.config.guests?.cores ?? 0,
-      submittedCores: () => submittedGuestCores(viewOf(tables), self.site),
-    }),
-    (one) => one.stop(),
-  )
-  await driver.start().catch((cause: unknown) => {
-    const why = messageOf(cause)
-    throw new Problem('scheduler', `cannot use the ${driver.kind} scheduler: ${why}`)
-  })
-  const error = driver.isolation?.sandboxFault
-  if (error !== undefined) logger.warn('tasks run without a sandbox', { error })
-  driver.trackQueues?.(queuesIn(config.prices))
-  const why = checkConfigUsable(config, driver, directory)
-  if (why !== undefined) throw new Problem('config', why)
-  return { driver, native: nativeSchedulerOf(plain) }
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */

@@ -23,13 +23,13 @@ export const orders: Readonly<Record<string, string>> = {
     'option-layers | job-times | work-directory | data-names → options | shell',
   node:
     'start | service-manager | check-config | remove-site → ' +
-    'open-frontends → open-core → open-storage | open-network → ' +
+    'open-frontends → open-core → start-driver → open-storage | open-network → ' +
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → migrations → attachments | config | ledger | time → ' +
     'loop → data | packing → http | net | scheduler | staging → web → store → system',
   // A task's stages, from the last to the first, and then what they share.
   'node/host':
-    'collect → watch → launch → stage → probe → capacity → tranche-work → data → system → lookups → ' +
+    'collect → watch → launch → stage | supply → probe → capacity → tranche-work → data → system → lookups → ' +
     'accounts → environment | files | in-place | platform | sessions → children | facts | rentals → foreign-scripts',
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +

@@ -46,11 +46,11 @@ import { dialectPreface, hasPreface } from '../foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from '../in-place/start.ts'
 import { logPaths, logPathsName } from '../lookups/log-paths.ts'
 import { recorderFiles } from '../lookups/recorder.ts'
-import { stubFiles } from '../supply/stubs.ts'
 import { systemFiles } from '../system/entry-program.ts'
 import { isDataTarget } from './data-directory.ts'
 import { initialFiles } from './initial-files.ts'
 import { withReadableRoots } from './mount-points.ts'
+import { stubFiles } from './stubs.ts'
 
 export interface DirectoryPlan {
   readonly tranche: HostTranche

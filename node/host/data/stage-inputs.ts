@@ -14,7 +14,6 @@ import {
 import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
 import { earlierRecordIn } from '../lookups/task-record.ts'
-import { withStubs } from '../supply/stubs.ts'
 import { checkDataList } from './check-list.ts'
 import type { DataDirectory } from './data-directory.ts'
 import { invalidList, listFileOf, readDataList, type InputTree } from './input-trees.ts'
@@ -23,6 +22,7 @@ import { largeFilesOf, obtainLargeInputs } from './large-inputs.ts'
 import { linkInputs } from './link-inputs.ts'
 import { selectInputs, type InputGroup, type LaterTree, type Selection } from './select-inputs.ts'
 import type { Staging } from './staging.ts'
+import { withStubs } from './stubs.ts'
 
 export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf' | 'large'>
 

@@ -12,9 +12,9 @@ import { fetchInto } from '../../staging/transfer.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { inputTreesOf, stageOwner, type InputTree } from '../data/input-trees.ts'
+import { supplyName, wantedName } from '../data/stubs.ts'
 import { workOf, type HostParts } from '../tranche-work.ts'
 import { offeredFilesOf, openSelection, type OfferedFiles } from './similar-files.ts'
-import { supplyName, wantedName } from './stubs.ts'
 
 export interface Supply {
   /** Sets the tasks of the scheduler. */
@@ -66,7 +66,7 @@ export function openSupply(parts: HostParts): Supply {
   const poll = (): void => {
     const now = clock.monotonicMs()
     ;[polledMs, nextMs] = [now, Infinity]
-    // Thousands of idle tasks must neither delay an active one, nor be passed over for it.
+    // Thousands of idle tasks must neither delay an active one, nor be starved by it.
     const lateness = (one: Task): number => (now - one.dueMs) / pauseOf(one, now)
     const due = [...tasks.values()].filter(({ dueMs }) => dueMs <= now)
     for (const task of due.toSorted((a, b) => lateness(b) - lateness(a)).slice(0, tasksPerRound)) {

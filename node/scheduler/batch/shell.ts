@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
-import { run as runByItself, type RunResult } from '../processes/exec.ts'
+import { run as runByItself, type Run, type RunResult } from '../processes/exec.ts'
 import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { withVariables } from '../processes/switch-account.ts'
 import type { BatchShell } from './dialect.ts'
@@ -28,7 +28,7 @@ const outputBytesMax = 64 * 1024 * 1024
 export function batchShell(
   config: ShellConfig,
   environment: Readonly<Record<string, string>>,
-  run: typeof runByItself = runByItself,
+  run: Run = runByItself,
 ): BatchShell {
   const inherited = { ...ownEnvironment(), ...config.environment }
   const shell: BatchShell = {

@@ -28,6 +28,8 @@ export interface RunOptions<Input = string> {
 
 export type Streamable = string | AsyncIterable<Uint8Array>
 
+export type Run = (argv: readonly string[], options: RunOptions) => Promise<RunResult>
+
 export interface RunResult {
   /** 128 + the signal number if the command was killed. */
   readonly code: number

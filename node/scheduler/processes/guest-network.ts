@@ -25,11 +25,13 @@ const nameServers = /^(\s*nameserver\s+)(\S+)/gm
 
 /**
  * Runs in the new namespace. slirp4netns refuses only its own alias of the host's loopback, so a
- * route must keep packets for the real addresses off the interface.
+ * route must keep packets for the real addresses off the interface. A cloud machine gets its
+ * credentials from a link-local address.
  */
 const awaitNetwork = `echo >&${networkFd}; read -r gn_ready <&7; exec 7<&-; unset SHLVL
 [ "$gn_ready" = 1 ] || { echo '${networkProgram} did not start' >&2; exit 125; }
-PATH=$PATH:/usr/sbin:/sbin ip route add unreachable 127.0.0.0/8 || exit 125
+printf 'route add unreachable %s\\n' 127.0.0.0/8 169.254.0.0/16 |
+  PATH=$PATH:/usr/sbin:/sbin ip -batch - || exit 125
 exec "$@"`
 
 /**
@@ -102,7 +104,9 @@ function resolvers(network: GuestNetwork): string {
     nameServers,
     (line, keyword: string, address: string) => {
       if (network === 'loopback') return `${keyword}127.0.0.1`
-      return isIPv4(address) && !/^(127|0)\./.test(address) ? line : `${keyword}${forwarder}`
+      return isIPv4(address) && !/^(127|0|169\.254)\./.test(address)
+        ? line
+        : `${keyword}${forwarder}`
     },
   )
 }

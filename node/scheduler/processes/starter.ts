@@ -6,7 +6,7 @@
 import { fork, type ChildProcess } from 'node:child_process'
 import { clock } from '../../system/clock.ts'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
-import { exitCode, outputBytesMaxDefault, signalGroup, type run, type RunResult } from './exec.ts'
+import { exitCode, outputBytesMaxDefault, signalGroup, type Run, type RunResult } from './exec.ts'
 import type { HaltReason, Limits } from './halt.ts'
 import { ownEnvironment } from './inherited-environment.ts'
 
@@ -118,7 +118,7 @@ export interface Starter {
    * @throws SchedulerFailure also `unreachable` if the starter and the command were terminated, in
    * which case the command's effect is unknown
    */
-  readonly run: typeof run
+  readonly run: Run
   /**
    * Disconnects from the starter. Started processes keep running without being reported, and runs
    * fail with `aborted`.

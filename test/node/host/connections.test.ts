@@ -106,7 +106,9 @@ t(
     const learns = (peer: string) =>
       python(`s = udp(); s.connect(${peer}); print(s.getsockname()[0])`)
     assert.equal(await outcome(ctx, learns('far')), ['10.9.0.1\n', ''])
-    assert.equal(await outcome(ctx, learns('("10.8.0.1", 53)')), ['', '', 'blocked /10.8.0.1:53'])
+    assert.equal(await outcome(ctx, learns('("10.8.0.1", 53)')), ['127.0.0.1\n', ''])
+    const sends = python('s = udp(); s.connect(("10.8.0.1", 53)); s.send(b"1")')
+    assert.equal(await outcome(ctx, sends), ['', '', 'blocked /10.8.0.1:53'])
   },
 )
 

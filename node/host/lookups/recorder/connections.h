@@ -147,6 +147,22 @@ static bool is_watched(Thread *thread, Reach reach, int fd) {
   return outcome == IS_WATCHED;
 }
 
+// A guest's network namespace has no route. The socket keeps its destination for `admit_message`.
+static void connect_to_loopback(Thread *thread) {
+  enum { IPV4_BYTES = 16, IPV6_BYTES = 28 };
+  __u8 address[IPV6_BYTES] = {0};
+  read_argument(ARGUMENT(thread->entry, 1), address, 4);
+  if (*address == AF_INET) address[4] = 127, address[7] = 1;
+  else address[23] = 1;
+  long pushed = push(thread, address, *address == AF_INET ? IPV4_BYTES : IPV6_BYTES);
+  if (!pushed) return;
+  Registers registers = thread->entry;
+  ARGUMENT(registers, 1) = pushed;
+  ARGUMENT(registers, 2) = *address == AF_INET ? IPV4_BYTES : IPV6_BYTES;
+  set_registers(thread->tid, registers);
+  thread->is_redirected = true;
+}
+
 // Connecting a datagram socket sends nothing. Programs do it to learn their own address.
 static void enter_connect(Thread *thread, int fd) {
   Peer peer;
@@ -160,6 +176,7 @@ static void enter_connect(Thread *thread, int fd) {
     fact->inode = ADD(destinations->count, 1);
     destinations->all[fact->inode % REMEMBERED_PEERS] = peer;
     observe_exit(thread);
+    if (thread->lacks_route) connect_to_loopback(thread);
   }
 }
 
@@ -212,7 +229,10 @@ static void exit_network(Thread *thread, long result) {
     thread->socket_stack = thread->entry.words[STACK];
     thread->phase = INSERTED;
   } else if ((number == NR_listen || number == NR_bind) && !result) announce_socket(fd);
-  // Without a route, no datagram will show whether the task needed the peer.
-  else if (number == NR_connect && result < 0 && network == UNDECLARED && (peer = destination_of(fd)))
-    block(peer);
+  else if (number == NR_connect && network == UNDECLARED && (peer = destination_of(fd))) {
+    thread->lacks_route = result == -ENETUNREACH && !thread->is_redirected;
+    if (thread->lacks_route) thread->phase = INSERTED;
+    // No datagram will show whether the task needed the peer.
+    else if (result < 0) block(peer);
+  }
 }

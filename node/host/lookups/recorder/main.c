@@ -4,7 +4,7 @@
 //   recorder --mount ...    see mounts.h
 // It starts in the task's directory. The command keeps the id, parent, signals and descriptors of
 // this process, and the tracer is not its child. If tracing fails, the command runs nevertheless,
-// unless linked inputs remain.
+// unless the task is checked or linked inputs remain.
 //
 // The headers are the parts of this program. Each uses only those before it.
 

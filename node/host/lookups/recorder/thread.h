@@ -28,7 +28,7 @@ typedef struct Thread {
   // See signals.h.
   int outside_signal;
   // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.
-  bool is_of_scheduler;
+  bool is_of_scheduler, lacks_route;
   int socket, watch, watch_attempts, cache_socket;
   long socket_stack;
   // The path that the thread has examined last, how often in a row, and how often before opening it.

@@ -41,6 +41,7 @@ const services: Record<string, ListenOptions> = {
   session: { path: '/run/user/mock/bus' },
   system: { path: '/run/service/socket' },
   remote: { host: '198.51.100.7', port: 8_171 },
+  linkLocal: { host: '169.254.7.7', port: 8_171 },
 }
 for (const [name, address] of Object.entries(services)) {
   const server = createServer((socket) => {

@@ -14,7 +14,7 @@ const t = suite('guests of the embedded executor')
 /** Arguments: a temporary directory, the daemon's user ID, more shell code, and the command. */
 const machine = `set -e; layers=$1 uid=$2 more=$3; shift 3
 PATH=$PATH:/usr/sbin:/sbin; umask 022
-ip link set lo up; ip address add 198.51.100.7/32 dev lo
+ip link set lo up; ip address add 198.51.100.7/32 dev lo; ip address add 169.254.7.7/32 dev lo
 echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start
 hostname node7
 for path in "$layers" /run /srv /dev/net; do mount -t tmpfs -o mode=755 none "$path"; done
@@ -69,7 +69,7 @@ const python = (code: string): string => `python3 -IS - <<'END'\nfrom socket imp
 /** Prints the name of each service that answers. 192.0.0.2 and .3 are the guest's gateways. */
 const callServices = python(`
 hosts = "127.0.0.1", "0.0.0.0", "192.0.0.2", "192.0.0.3"
-streams = [(AF_INET, (host, 8170)) for host in hosts] + [(AF_INET, ("198.51.100.7", 8171))]
+streams = [(AF_INET, (host, 8170)) for host in hosts] + [(AF_INET, (host, 8171)) for host in ("198.51.100.7", "169.254.7.7")]
 streams += [(AF_UNIX, path) for path in ("\\0host-service", "/run/user/mock/bus", "/run/service/socket")]
 for host in hosts:
   for interface in b"", b"tap0":

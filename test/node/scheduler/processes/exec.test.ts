@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { run as runByItself } from '../../../../node/scheduler/processes/exec.ts'
+import { run as runByItself, type Run } from '../../../../node/scheduler/processes/exec.ts'
 import { readDescendants, readProcess } from '../../../../node/scheduler/processes/process-table.ts'
 import { openStarter, type WatchedWork } from '../../../../node/scheduler/processes/starter.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
@@ -15,7 +15,7 @@ const timeoutMs = 600_000
 const codeOf = (error: Error): string => (error as { code?: string }).code ?? ''
 
 /** Runs the test twice: with commands spawned directly, and through the small starter process. */
-function runs(name: string, fn: (run: typeof runByItself, ctx: Context) => Promise<void>): void {
+function runs(name: string, fn: (run: Run, ctx: Context) => Promise<void>): void {
   t(name, (ctx) => fn(runByItself, ctx))
   t(`${name}, when run by the starter (a helper that spawns commands)`, (ctx) =>
     fn(starter.run, ctx),
@@ -29,10 +29,7 @@ function parentOf(pid: number): number {
 }
 
 /** Runs a command that records its process id and sleeps. */
-async function sleeper(
-  run: typeof runByItself,
-  ctx: Context,
-): Promise<{ pid: number; ended: ReturnType<typeof runByItself> }> {
+async function sleeper(run: Run, ctx: Context): Promise<{ pid: number; ended: ReturnType<Run> }> {
   const note = join(ctx.tmp(), 'pid')
   const ended = run(['sh', '-c', `echo $$ >'${note}'; exec sleep 9000`], { timeoutMs })
   ended.catch(() => {})
