@@ -1,15 +1,17 @@
 // Tests arrays whose tasks create the same files, as they may on a shared file system.
 // group: recorder-sites
 
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, run, type Place } from '../batch-place.ts'
 import {
   copiedBack,
   gridnode,
   newPlace,
   openSites,
+  pauseAs,
+  pausedAs,
   put,
   read,
   remotePlace,
@@ -76,6 +78,21 @@ t(
     assert.match(read(here, 'all'), /^(\d ){2,3}\d\n$/)
   },
 )
+
+t('[VALID-3] it also does if a task that overlaps with it has replaced the file', async () => {
+  const here = remotePlace()
+  const script = `n=$SLURM_ARRAY_TASK_ID; rows=$(cat all 2>/dev/null)
+    [ -n "$rows" ] || { ${pauseAs('row$n')}; }; echo result >$n; echo $rows $n >all`
+  const id = sbatch(here, '-a1-3%2', '-o', 'log', '--wrap', script)
+  const [first, second] = [await pausedAs('row1'), await pausedAs('row2')]
+  put(join(first, 'go'), '')
+  const third = await pausedAs('row3')
+  put(join(second, 'go'), '')
+  await eventually(() => read(here, '2') !== '')
+  if (existsSync(third)) put(join(third, 'go'), '')
+  assert.equal((await copiedBack(id)).state, 'done')
+  assert.match(read(here, 'all'), /^\d 3\n$/)
+})
 
 t('[MISS-3] a job of submit finds the directories that exist', () => {
   const code = 'import os\ntry: os.mkdir(chr(111) + "ld")\nexcept FileExistsError: print("exists")'

@@ -2,8 +2,8 @@
 // group: recorder-sites
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { run } from '../batch-place.ts'
@@ -12,6 +12,8 @@ import {
   copiedBack,
   home,
   openSites,
+  pauseAs,
+  pausedAs,
   put,
   read,
   remotePlace,
@@ -148,16 +150,12 @@ for (const [name, at] of [
 ] as const) {
   t(`[SUPPLY-3] a task waits for its file while the daemon of its ${name} is down`, async () => {
     const { here } = placeWith(name, ['late'])
-    const script = `echo ${name} >.gridnode/started; until [ -e .gridnode/go ]; do sleep 0.05; done; head -qn1 ${computed('late')}`
+    const script = `${pauseAs(name)}; head -qn1 ${computed('late')}`
     const id = sbatch(here, '-o', 'out', '--wrap', script)
-    const started = await eventually(() =>
-      globSync(`${sites()[1]!.directory}/**/.gridnode/started`).find(
-        (one) => readFileSync(one, 'utf8') === `${name}\n`,
-      ),
-    )
+    const own = await pausedAs(name)
     await sites()[at]!.kill()
-    writeFileSync(join(dirname(started), 'go'), '')
-    await eventually(() => readFileSync(join(dirname(started), 'record-wanted')).includes('late'))
+    writeFileSync(join(own, 'go'), '')
+    await eventually(() => readFileSync(join(own, 'record-wanted')).includes('late'))
     await sites()[at]!.start()
     await assertDoneOnce(id)
     assert.equal(read(here, 'out'), `${name}-late\n`)

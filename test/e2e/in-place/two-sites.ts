@@ -1,7 +1,7 @@
 // Provides two embedded sites, and the directories of a user whose jobs run in place at the first.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { eventually, type Context } from '../../harness.ts'
@@ -98,4 +98,17 @@ export function withCheckpoint(here: Place) {
   put(join(here.directory, 'train.py'), '')
   const resume = `head -c 8 ${computed(`${directory}/last.pt`)} >resumed || echo none >resumed`
   return { directory, script: `python3 train.py --output_dir ${directory}; ${resume}` }
+}
+
+/** Returns shell code that waits for the file `go` in the task's `.gridnode`. */
+export const pauseAs = (name: string): string =>
+  `echo ${name} >.gridnode/paused; until [ -e .gridnode/go ]; do sleep 0.05; done`
+
+/** Returns that directory at the second site, once the task waits. */
+export async function pausedAs(name: string): Promise<string> {
+  const find = () =>
+    globSync(`${sites()[1]!.directory}/**/.gridnode/paused`).find(
+      (one) => readFileSync(one, 'utf8') === `${name}\n`,
+    )
+  return dirname(await eventually(find))
 }

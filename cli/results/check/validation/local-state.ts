@@ -41,6 +41,8 @@ interface Sources {
   readonly snapshot: TreeListing
   readonly outdated: Outdated | undefined
   readonly startedEpochMs: number
+  /** Another task of its array had ended when the run started. */
+  readonly followsTask: boolean
   /** Recognizes the standard output and error of jobs that could have started after the run. */
   readonly isConcurrentOutput: (location: string) => boolean
 }
@@ -133,7 +135,8 @@ export async function localStateOf(
 }
 
 /** Tells when and by whom a path was changed at the home. */
-function originsOf(merge: Merge, { log, snapshot, outdated, startedEpochMs }: Sources) {
+function originsOf(merge: Merge, sources: Sources) {
+  const { log, snapshot, outdated, startedEpochMs, followsTask } = sources
   const { share, sent, tree, record } = merge
   const at = (path: string): string => localPath(share, path)
   const changedEarly = new Set(outdated?.paths)
@@ -150,8 +153,10 @@ function originsOf(merge: Merge, { log, snapshot, outdated, startedEpochMs }: So
   const { array, key } = record.snapshot ?? {}
   const authorOf = (path: string): Divergence['author'] => {
     const location = at(path)
-    // A throttle makes a task wait for those that have ended before its start.
-    const mayOverlap = array === 'throttled' ? epochMsOf(path) >= startedEpochMs : !!array
+    // A throttle makes a task wait for those that have ended before its start. A later task may
+    // have replaced their file since, so its time does not suffice.
+    const mayOverlap =
+      array === 'throttled' ? !followsTask && epochMsOf(path) >= startedEpochMs : !!array
     if (mayOverlap && log.has(location, `task ${key}`)) return 'task'
     return log.has(location) || (tree.given && log.has(location, 'rejected')) ? 'run' : 'other'
   }

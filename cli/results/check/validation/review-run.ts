@@ -169,8 +169,11 @@ async function runOf(
   }
   const outdated = openOutdated(context).get(row.job)?.[task]
   const sources = { uses, log, snapshot: sent, outdated, isConcurrentOutput, startedEpochMs }
+  const followsTask = row.taskRows.some(
+    (other) => other.task !== task && (other.endedEpochMs ?? Infinity) <= startedEpochMs,
+  )
   return {
-    ...(await localStateOf(merge, steps, sources)),
+    ...(await localStateOf(merge, steps, { ...sources, followsTask })),
     uses,
     eligibleEpochMs,
     startedEpochMs: hasHome ? startedEpochMs : undefined,
