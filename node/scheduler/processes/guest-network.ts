@@ -46,11 +46,13 @@ export function outboundStart(isTest = false): { prefix: string[]; options: stri
     '--enable-sandbox --enable-seccomp --ready-fd=3 --exit-fd=4',
     ...(isTest || !resolvers('outbound').includes(forwarder) ? ['--disable-dns'] : []),
   ].join(' ')
+  const [uid, gid] = [String(process.getuid?.()), String(process.getgid?.())]
+  // Its sandbox detaches all mounts, and leaves them shared. As root, it would unmount those of the host.
+  const isolated = uid === '0' ? 'unshare --mount --propagation private ' : ''
   // bash would close a duplicate of a coprocess's pipe at exec.
   const connect = `coproc { trap '' PIPE ${taskSignals.join(' ')}; cd / && read -r &&
-  exec ${networkProgram} ${options} $$ tap0 3>&1 4<&0 >/dev/null 2>&${isTest ? 2 : 1} 9>&-; }
+  exec ${isolated}${networkProgram} ${options} $$ tap0 3>&1 4<&0 >/dev/null 2>&${isTest ? 2 : 1} 9>&-; }
 exec 7<"/proc/$$/fd/\${COPROC[0]}" ${networkFd}>"/proc/$$/fd/\${COPROC[1]}"; exec "$@"`
-  const [uid, gid] = [String(process.getuid?.()), String(process.getgid?.())]
   const outside = ['/bin/bash', '--norc', '-p', '-c', connect, 'gridnode-network']
   const inside = ['/bin/sh', '-c', awaitNetwork, 'gridnode-network']
   return {

@@ -22,6 +22,7 @@ mknod -m 666 /dev/net/tun c 10 200; mknod -m 666 /dev/net/device c 1 5
 mkdir "$layers/upper" "$layers/work"
 mount -t overlay -o "lowerdir=/etc,upperdir=$layers/upper,workdir=$layers/work" none /etc
 mkdir -p /run/user/mock /run/service /run/resolve /srv/colleague /srv/apps
+mount -t tmpfs -o mode=755 none /srv/apps
 echo 'nameserver 127.0.0.53' >/run/resolve/stub.conf; ln -sf /run/resolve/stub.conf /etc/resolv.conf
 printf '127.0.0.1 localhost\\n198.51.100.9 node7.example node7\\n' >/etc/hosts
 echo 'hosts: files dns' >/etc/nsswitch.conf
@@ -31,6 +32,8 @@ echo notes >/srv/colleague/notes; echo tool >/srv/apps/tool; ln -s apps /srv/cur
 chmod 600 /run/user/mock/auth.json /etc/mock.key
 chown -R "$uid" /run/user/mock /run/service /etc/mock.key
 eval "$more"
+# As under systemd, an unmount in a copy of this namespace would reach it.
+mount --make-rshared /
 exec setpriv --reuid="$uid" --regid="$uid" --clear-groups "$@"`
 
 async function onHost(
@@ -138,7 +141,7 @@ const unprivileged = 70_000_000 + process.pid
 
 t("[ISOLATE-2] the site's own users have the network of a plain run", async (ctx) => {
   const report = await onHost(ctx, unprivileged, { tasks: [{ script: callServices }] })
-  assert.equal(outputs(report), ['loopback\nloopback\nremote\nabstract\n'])
+  assert.equal(outputs(report), ['loopback\nloopback\nremote\nlinkLocal\nabstract\n'])
 })
 
 t("[ISOLATE-2] the ranks of a guest meet, also under the machine's name", async (ctx) => {
