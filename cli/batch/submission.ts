@@ -27,7 +27,7 @@ import { jobDocument } from '../submit/job-request.ts'
 import { printNote } from '../submit/notes.ts'
 import type { JobShare } from '../submit/plan/job-share.ts'
 import { sendLayers, withShellSetup } from '../submit/plan/send-layers.ts'
-import { omissionLines, shareLines, uncheckedLines } from '../submit/plan/share-text.ts'
+import { omissionLines, shareLines } from '../submit/plan/share-text.ts'
 import { preflight, printNotes } from '../submit/preflight.ts'
 import { carriedScript, inBytes } from '../submit/script-text.ts'
 import { destinationOf } from '../submit/share/share.ts'
@@ -172,7 +172,7 @@ async function prepareOnce(
   const { document, notes } = await preflight(context, draft, options)
   const { note, sid } = signJob(document, user.signer)
   const isPartial = data !== undefined && (data.local.length > 0 || data.outTo !== undefined)
-  const omissions = [...omissionLines(planned), ...uncheckedLines(planned.draft)]
+  const omissions = omissionLines(planned)
   const record: JobRecord = {
     job: jobIdOf(sid),
     node: context.directory,

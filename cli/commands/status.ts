@@ -36,7 +36,7 @@ export const status: Command = {
     queue: { kind: 'value', short: 'q', value: 'NAME', help: 'only jobs in this queue' },
     project: { kind: 'value', value: 'NAME', help: 'only jobs of this project' },
     home: { kind: 'value', value: 'SITE', help: 'your jobs at another home site' },
-    received: { kind: 'flag', help: 'with JOB: name all files that other sites fetched on use' },
+    received: { kind: 'flag', help: 'with JOB: name all files that other sites have received' },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'maximum number of jobs (default: 20)' },
   },
   examples: [

@@ -98,7 +98,7 @@ interface DirectoryInput {
 }
 
 /** Decides by its real path whether to leave out a file of an input directory, and reports it. */
-export type Withholds = (real: string, source: string) => boolean
+export type Withholds = (real: string, source: string, input: string) => boolean
 
 /** Small files are cached in memory up to this total, so that they are read only once. */
 const cachedBytesMax = 32 * 1024 * 1024
@@ -229,7 +229,11 @@ async function findInput(
   if (!status.isDirectory()) return addFile(source, name, status, found)
   const root = await realpath(source)
   const isWithheld = (path: string, isSymbolicLink: boolean): boolean =>
-    withholds(isSymbolicLink ? resolveLinks(path).real : root + path.slice(source.length), path)
+    withholds(
+      isSymbolicLink ? resolveLinks(path).real : root + path.slice(source.length),
+      path,
+      root,
+    )
   if (outer.some((one) => isInside(one, root))) {
     throw failure('bad_inputs', `input ${source} is a symbolic link loop`)
   }

@@ -16,7 +16,7 @@ export interface InputClasses {
   /** The chunks of the manifest and of the named files. */
   readonly named: ReadonlySet<Hash>
   /** Only the owner's files count, and not the lists and archives that gridnode adds. */
-  readonly namedFiles: number
+  readonly namedPaths: readonly string[]
   readonly namedBytes: number
   /** For each other chunk: the positions in `offeredPaths` of the files that have it. */
   readonly offered: ReadonlyMap<Hash, readonly number[]>
@@ -56,7 +56,7 @@ async function classify(store: ChunkStore, tree: Hash): Promise<InputClasses> {
     files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   return {
     named,
-    namedFiles: ownFiles.length,
+    namedPaths: ownFiles.map(({ path }) => path),
     namedBytes: bytesOf(ownFiles),
     offered,
     offeredPaths: offeredFiles.map(({ path }) => path),

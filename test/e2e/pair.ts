@@ -57,6 +57,7 @@ export async function addSite(ctx: Context, folder: string, plan: SitePlan): Pro
     '--listen',
     listen,
     '--set=accounts.in_place=false',
+    '--set=credit.require_approval=false',
     ...options,
     ...(sponsor ? [] : ['--found', 'testers']),
     `${name}.example`,

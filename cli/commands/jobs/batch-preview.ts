@@ -26,7 +26,6 @@ import { attempt, statusOf } from '../../submit/local-paths.ts'
 import { hangingText } from '../../submit/notes.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 import { shareTable } from '../../submit/plan/share-table.ts'
-import { uncheckedLines } from '../../submit/plan/share-text.ts'
 import { scriptText } from '../../submit/script-text.ts'
 import { hasContent } from '../../submit/share/select-files.ts'
 import { offeredFiles } from '../../submit/share/share-draft.ts'
@@ -151,7 +150,6 @@ function directoryLines({ draft }: JobShare): string[] {
   return [
     `sent from the job's directory: ${entriesText(top, atStart)}`,
     ...(onUse ? [`sent only if the job opens it: ${entriesText(top, onUse)}`] : []),
-    ...uncheckedLines(draft),
   ]
 }
 

@@ -20,7 +20,7 @@ import {
   shownState,
   stateText,
 } from '../../../protocol/api/shown-state.ts'
-import { receivedText } from '../../../protocol/api/text/received-text.ts'
+import { namedLinesOf, receivedText } from '../../../protocol/api/text/received-text.ts'
 import { recallText, schedulingFacts } from '../../../protocol/api/text/scheduling-text.ts'
 import { queuedSiteTexts, startText } from '../../../protocol/api/text/start-text.ts'
 import { unusableSiteTexts } from '../../../protocol/api/text/unusable-sites.ts'
@@ -114,7 +114,11 @@ function receivedLines(context: Context, detail: JobDetail): string[] {
     .flatMap((row) => {
       const more = row.offered - row.offeredPaths.length
       const rest = context.args.flag('received') ? ', whose names are lost' : `: ${command}`
-      const paths = [...row.offeredPaths, ...(more > 0 ? [`${more} more${rest}`] : [])]
+      const paths = [
+        ...namedLinesOf(row),
+        ...row.offeredPaths,
+        ...(more > 0 ? [`${more} more${rest}`] : []),
+      ]
       return [receivedText(row), ...paths.map((path) => `  ${path}`)]
     })
     .map((line, at) => {

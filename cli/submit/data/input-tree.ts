@@ -8,7 +8,9 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { dataListPath, localImagePath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
+import { ownUmask } from '../../base/file-modes.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import {
   findInputs,
@@ -24,6 +26,7 @@ import { printNote } from '../notes.ts'
 import { openHashes } from '../share/file-hashes.ts'
 import { openPathRules } from '../share/path-rules.ts'
 import { credentialsNamedMax } from '../share/private-paths.ts'
+import { openSupply, repositoryAbove, type SupplyRule } from '../share/supply.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import { summarizeData, type ResolvedData } from './data-summary.ts'
 import type { JobInputs } from './job-inputs.ts'
@@ -62,8 +65,22 @@ async function findPublicInputs({ terminal }: Context, { local, options }: JobIn
   const isPrivate = (real: string): boolean =>
     !!(rules.privacyOf(real) ?? inspection.secretOf(real))
   const withheld: string[] = []
-  const withholds: Withholds = (real, source) => isPrivate(real) && withheld.push(source) > 0
+  const [supplies, restricted] = [new Map<string, SupplyRule>(), new Set<string>()]
+  const withholds: Withholds = (real, source, input) => {
+    if (isPrivate(real)) return withheld.push(source) > 0
+    const supply = supplies.getOrInsertComputed(input, () => supplyFor(terminal.cwd, input))
+    if (options.place === 'home' || !supply.privacyOf(real)) return false
+    restricted.add(repositoryAbove(source) ?? source)
+    return true
+  }
   const found = await findInputs(local, withholds)
+  for (const path of given) restricted.delete(path)
+  if (restricted.size > 0) {
+    await printNote(
+      terminal,
+      `note: not sent, because they are private: ${listed([...restricted])}; to send one, name it with --in`,
+    )
+  }
   const sent = new Set(found.files.map(({ source }) => source))
   const unsent = withheld.filter((path) => !sent.has(path))
   if (unsent.length > 0) {
@@ -82,6 +99,14 @@ async function findPublicInputs({ terminal }: Context, { local, options }: JobIn
     )
   }
   return found
+}
+
+/** [SUPPLY-1] A user who sends the whole current directory has not chosen its private entries. */
+function supplyFor(cwd: string, input: string): SupplyRule {
+  const top = resolveLinks(cwd).real
+  const declared = isInside(top, input) ? [] : [input]
+  const rest = { named: [], expected: [], umask: ownUmask(), runsGit: false, hasRecord: false }
+  return openSupply({ ...rest, declared }, top)
 }
 
 function listed(paths: readonly string[]): string {

@@ -37,6 +37,7 @@ import { openPathRules } from '../share/path-rules.ts'
 import { datasetsOf } from '../share/plan-datasets.ts'
 import {
   keepAtHome,
+  mayStayInPlace,
   returnsOnMiss,
   type Draft,
   type Obstacle,
@@ -66,7 +67,7 @@ import {
 import { setupFor } from './job-setup.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
-import { supplyOf } from './plan-supply.ts'
+import { supplyOf, undeclaredObstacle } from './plan-supply.ts'
 import { scanForAnyTask, scanWithStartup, workTreeOf, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { sessionSettings, type SessionSettings } from './session-settings.ts'
@@ -295,6 +296,9 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   if (!job.canStay && !request.queuedBy) refuse(setup.obstacles)
   // A copy at the home lacks these settings too.
   if (!mayRunInPlace(given.handling)) refuse(job.session.obstacles)
+  const undeclared = undeclaredObstacle(draft)
+  if (undeclared && mayStayInPlace(draft) && job.canStay) draft.obstacles.push(undeclared)
+  else if (undeclared) refuse([undeclared])
   if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
   if (selection) addSelection(draft, selection, job.isHomeChosen)
   return draft

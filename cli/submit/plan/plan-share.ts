@@ -48,7 +48,14 @@ import {
   shareAdvice,
   tooLarge,
 } from './plan-layers.ts'
-import { declaredPaths, isSelected, isWanted, lacksHistory, nameUsed } from './plan-supply.ts'
+import {
+  declaredPaths,
+  isBehindPrivate,
+  isSelected,
+  isWanted,
+  lacksHistory,
+  nameUsed,
+} from './plan-supply.ts'
 
 interface Planner {
   readonly draft: Draft
@@ -170,7 +177,7 @@ function decide(planner: Planner, used: UsedPath): void {
   draft.needsHome ||=
     names.some((one) => isInside(one, rules.home)) &&
     (draft.scan.variables.has('HOME') || isSentSetting(rules, path) || isStartup)
-  if (isLocal || isCovered(draft, path)) return
+  if (isLocal || isCovered(draft, path) || isBehindPrivate(draft, used)) return
   const status = statusOf(path)
   const isInput = certainty === 'named' && !uses.has('write') && !isOnly(used, 'parent')
   if (isInput && lacksHistory(draft, path)) {
@@ -474,7 +481,7 @@ function inputSiblings({ draft, siblingsOf }: Planner, used: UsedPath): UsedPath
   const links = used.links.filter(({ target }) => target === path).map((link) => link.path)
   return [...new Set([path, ...links])]
     .flatMap((one) => siblingsOf(one))
-    .map((sibling) => usedPath(sibling, 'read', weaker, origin))
+    .map((sibling) => ({ ...usedPath(sibling, 'read', weaker, origin), beside: path }))
 }
 
 /** Adds a part, and queues what its links lead to. Returns false if it does not fit. */

@@ -1,14 +1,14 @@
 // [SUPPLY-1] Derives from a job's script and options which of its files are named, and so must be selected.
 
-import { dirname } from 'node:path'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { basename, dirname } from 'node:path'
+import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { ownUmask } from '../../base/file-modes.ts'
-import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
+import { isOwn, resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { usedPath, type UsedPath } from '../share/path-uses.ts'
 import { hasContent } from '../share/select-files.ts'
-import type { Draft, PlanRequest } from '../share/share-draft.ts'
+import type { Draft, Obstacle, PlanRequest } from '../share/share-draft.ts'
 import { repositoryAbove, type Supply } from '../share/supply.ts'
 
 interface Job extends Pick<PlanRequest, 'sends' | 'handling'> {
@@ -66,9 +66,17 @@ export function nameUsed(draft: Draft, used: UsedPath, isStorage: (path: string)
   if (used.isListed && supply.hasRecord) return
   const status = statusOf(path)
   if (status && !status.isDirectory()) {
-    if (certainty !== 'linked' || software.settings?.some((one) => resolveLinks(one).real === path))
-      supply.named.add(path)
-    return void supply.expected.add(path)
+    const isPrivate = supply.isRestricted(path) || supply.privacyOf(path) !== undefined
+    const isSetting = software.settings?.some((one) => resolveLinks(one).real === path)
+    // A pattern or a link does not name a file itself, and a public file does not name its private neighbors.
+    const isBeside = used.beside !== undefined && !isPrivateOrAbsent(draft, used.beside)
+    const isMatch = certainty === 'matched' || (used.isMatch && isPrivate && !isSpelled(scan, path))
+    if (isSetting || (certainty !== 'linked' && !isMatch && !isBeside)) supply.named.add(path)
+    // The job may only test for a private file, and one that it replaces or removes needs no content.
+    const isRead = uses.has('read') || uses.has('run') || uses.has('search') || used.mayBeRead
+    const mayWait = supply.hasRecord && (!isRead || (isPrivate && !uses.has('run')))
+    if (!mayWait) supply.expected.add(path)
+    return
   }
   if (repositoryAbove(path) !== undefined) return
   const isInput = uses.has('read') && !uses.has('write')
@@ -78,6 +86,34 @@ export function nameUsed(draft: Draft, used: UsedPath, isStorage: (path: string)
     ? isInput && (certainty === 'named' || certainty === 'linked')
     : uses.has('read') || uses.has('run') || uses.has('search')
   if (isExpected && !isInside(top, path) && !isStorage(path)) supply.expected.add(path)
+}
+
+/** A link that the job does not name offers nothing of a private directory, except of the user's topmost one. */
+export function isBehindPrivate({ supply }: Draft, { path, isIncidental }: UsedPath): boolean {
+  if (!supply || !isIncidental) return false
+  const own = ancestorsOf(path).find((one) => dirname(one) !== '/' && isOwn(statusOf(one)))
+  return own !== undefined && supply.privacyOf(dirname(path), own) === 'restricted'
+}
+
+function isSpelled({ scripts }: Scan, path: string): boolean {
+  const name = new RegExp(`(?<![\\w.-])${RegExp.escape(basename(path))}(?![\\w.*?-])`)
+  return scripts.some(({ lines }) => lines.some(({ text }) => name.test(text)))
+}
+
+function isPrivateOrAbsent({ supply }: Draft, path: string): boolean {
+  return !statusOf(path) || supply!.isRestricted(path)
+}
+
+/** Nothing would notice that a job without a record lacks a file, so its owner must choose them. */
+export function undeclaredObstacle(draft: Draft): Obstacle | undefined {
+  const { supply, sends, top, rules, hasDeclaredInputs, isListedOnly } = draft
+  if (sends !== 'directory' || supply?.hasRecord !== false || top === rules.home) return undefined
+  if (hasDeclaredInputs || isListedOnly || supply.isNamed(top)) return undefined
+  return {
+    text: 'it is not checked, and does not say which files of its directory it needs',
+    advice: "list them with '#GRID --in', or send all but the private ones with '#GRID --share .'",
+    cause: { code: 'unsent_file' },
+  }
 }
 
 /** Without a record, git would not get the files that it opens. */

@@ -160,15 +160,6 @@ export function privatePaths({ selection, supply, workTree }: Draft): OmittedPat
   return Array.from(paths, ([path, why]) => ({ path, why }))
 }
 
-/** Explains a failure that nothing else would, because no record shows what such a job has lacked. */
-export function uncheckedLines({ supply, top, sends }: Draft): string[] {
-  return sends === 'directory' && supply?.hasRecord === false && !supply.isNamed(top)
-    ? [
-        "a job that is not checked gets only the files that it names; to send its directory, add '#GRID --share .'",
-      ]
-    : []
-}
-
 export function credentialLines(omitted: readonly OmittedPath[]): string[] {
   const lines = omitted.filter(({ why }) => why === credentialReason).map(omissionText)
   if (lines.length === 0) return []

@@ -32,6 +32,9 @@ export interface UsedPath {
   /** See `NamedPath`. */
   mayBeRead?: boolean
   isListed?: boolean
+  isMatch?: boolean
+  /** The file or prefix to which it may belong, as an index does. */
+  readonly beside?: string
   /** [SUPPLY-1] Only a link that the job does not name leads to it. */
   readonly isIncidental?: boolean
   /** [SUPPLY-1] It is the work tree of a repository, and only git would read it. */
@@ -68,6 +71,7 @@ export function usedPaths(
       if (rankOf(used) < rankOf(known) && one.use !== 'parent') known.certainty = certainty
     }
     if (one.use !== 'parent') (known ?? used).isListed = !!one.isListed && known?.isListed !== false
+    if (one.isMatch || one.isListed) (known ?? used).isMatch = true
     if (one.mayBeRead) (known ?? used).mayBeRead = true
     if (!isChanged(one.path)) continue
     ;(known ?? used).isChanged = true

@@ -13,7 +13,7 @@ import { isOwn, statusOf } from '../local-paths.ts'
 export interface Supply<Paths = readonly string[]> {
   /** The script names these. The entries of such a directory may still be private. */
   readonly named: Paths
-  /** The entries of `--in` and `--share`. Nothing at or below them is private. */
+  /** The entries of `--in` and `--share`. Below them, only a repository is private. */
   readonly declared: Paths
   /** The files at and below these are sent before the start, unless they are private. */
   readonly expected: Paths
@@ -29,6 +29,8 @@ export type Privacy = 'restricted' | 'repository' | 'work_tree' | 'large'
 export interface SupplyRule extends Supply<Set<string>> {
   /** @param root outside the job's directory, this directory and those above it do not count */
   privacyOf(path: string, root?: string, status?: BigIntStats): Privacy | undefined
+  /** Whether its own permissions would make an entry private, if it were not named. */
+  isRestricted(path: string): boolean
   /** Whether a host gets a file that is not private before the start. */
   isNamed(path: string): boolean
 }
@@ -64,6 +66,8 @@ export function openSupply(supply: Supply, top: string): SupplyRule {
     const leftBy = (parent: string): number => changesOfDefaultAcl([parent]).get(parent) ?? 0o777
     return removed !== 0 && (removed & acls.getOrInsertComputed(dirname(path), leftBy)) !== 0
   }
+  // Loose objects are history too, so a directory does not stand for its repository.
+  const isDeclared = (path: string): boolean => isAtOrBelow(path, declared, repositoryAbove(path))
   const isHistory = (path: string): boolean => {
     const repository = repositoryAbove(path)
     if (repository === undefined || named.has(path)) return false
@@ -74,8 +78,9 @@ export function openSupply(supply: Supply, top: string): SupplyRule {
     named,
     declared,
     expected,
+    isRestricted,
     privacyOf(path, root = dirname(path), status) {
-      if (isAtOrBelow(path, declared)) return undefined
+      if (isDeclared(path)) return undefined
       if (isHistory(path)) return 'repository'
       const end = isInside(path, top) ? top : root
       for (let at = path; at.length > end.length && !named.has(at); at = dirname(at)) {
@@ -86,9 +91,8 @@ export function openSupply(supply: Supply, top: string): SupplyRule {
       }
       return undefined
     },
-    // Loose objects are history too, so a directory does not stand for its repository.
     isNamed: (path) =>
-      isAtOrBelow(path, declared) ||
+      isDeclared(path) ||
       (repositoryAbove(path) === undefined ? isAtOrBelow(path, expected) : expected.has(path)),
   }
 }
@@ -101,7 +105,8 @@ export function storedSupply({ named, declared, expected, ...rule }: SupplyRule)
   return { ...paths, umask, runsGit, hasRecord }
 }
 
-export function isAtOrBelow(path: string, paths: ReadonlySet<string>): boolean {
+/** @param last the directories above this one do not count */
+export function isAtOrBelow(path: string, paths: ReadonlySet<string>, last = '/'): boolean {
   if (paths.size === 0) return false
-  return paths.has(path) || (path !== '/' && isAtOrBelow(dirname(path), paths))
+  return paths.has(path) || (path !== last && isAtOrBelow(dirname(path), paths, last))
 }

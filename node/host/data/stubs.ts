@@ -5,7 +5,6 @@ import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isStub, modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { isOutsideInput } from '../../staging/collect-outside.ts'
 import { StagingError } from '../../staging/staging-error.ts'
@@ -47,7 +46,7 @@ export function withStubs(
 /** The host itself reads or moves the other entries of a tree. */
 function isInTaskView(document: JobDocument, path: string): boolean {
   if (isRootPath(path)) return !isOutsideInput(document, path)
-  return !path.startsWith('.gridnode-') && !streamNames.includes(path)
+  return !path.startsWith('.gridnode-')
 }
 
 /**

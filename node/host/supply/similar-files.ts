@@ -1,6 +1,6 @@
 // [SUPPLY-4] Selects the files that a task gets for its requests. Pure.
 
-import { dirname, extname } from 'node:path'
+import { basename, dirname, extname } from 'node:path'
 import { modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
   withoutLinkCopies,
@@ -20,17 +20,22 @@ const aheadFileBytesMax = 2 ** 20
 /** The task waits for the entire delivery. */
 const [aheadBytesMax, aheadFilesMax] = [32 * 2 ** 20, 16_384]
 
-const kindOf = (file: ManifestFile): string =>
-  `${file.offeredBy} ${modeOf(file)} ${extname(file.path)}`
+/** Without a suffix, only numbered files are alike. */
+function kindOf(file: ManifestFile): string {
+  const name = basename(file.path)
+  // The objects of a repository all look alike, and include what was deleted from it.
+  if (/(^|\/)\.git\//.test(file.path)) return file.path
+  return `${file.offeredBy} ${modeOf(file)} ${extname(name) || (/^(?!\.).*\d/.test(name) ? '0' : name)}`
+}
 
 export function offeredFilesOf(manifest: Manifest): OfferedFiles {
   const files = withoutLinkCopies(manifest).files.filter(({ offeredBy }) => offeredBy)
-  // The objects of a repository all look alike, and include what was deleted from it.
-  const mayGoAhead = ({ path, sizeBytes }: ManifestFile): boolean =>
-    sizeBytes <= aheadFileBytesMax && !/(^|\/)\.git\//.test(path)
   return {
     byPath: new Map(files.map((file) => [file.path, file])),
-    byKind: Map.groupBy(files.filter(mayGoAhead), kindOf),
+    byKind: Map.groupBy(
+      files.filter(({ sizeBytes }) => sizeBytes <= aheadFileBytesMax),
+      kindOf,
+    ),
   }
 }
 

@@ -93,7 +93,10 @@ async function rowOf(store: ChunkStore, inputs: Inputs, namesMax: number): Promi
   }
   const latest = await classesOf(inputs.tree)
   const named = latest && {
-    files: latest.namedFiles + (inputs.isDeferred ? 0 : latest.offeredPaths.length),
+    files: latest.namedPaths.length + (inputs.isDeferred ? 0 : latest.offeredPaths.length),
+    ...(namesMax === Infinity && {
+      paths: [...latest.namedPaths, ...(inputs.isDeferred ? [] : latest.offeredPaths)],
+    }),
     bytes: latest.namedBytes + (inputs.isDeferred ? 0 : latest.offeredBytes),
   }
   return {

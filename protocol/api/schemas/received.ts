@@ -9,7 +9,11 @@ export const receivedFiles = named(
       site: string('A site that was awarded a task, even if it has run none.'),
       named: optional(
         object(
-          { files: integer('Their number.'), bytes: integer('Their total size.') },
+          {
+            files: integer('Their number.'),
+            bytes: integer('Their total size.'),
+            paths: optional(list(string(), 'Only with `received=1`.')),
+          },
           'The files that it gets before a task starts, without images and layers of software. ' +
             'Absent if the home has lost their list.',
         ),

@@ -11,3 +11,7 @@ export function receivedText({ site, named, offered }: ReceivedRow): string {
     : 'the named files'
   return `${site}: ${first}${offered > 0 ? ` and ${plural(offered, 'file')} on use` : ''}`
 }
+
+export function namedLinesOf({ named }: ReceivedRow): string[] {
+  return named?.paths?.map((path) => `${path} (named)`) ?? []
+}

@@ -33,6 +33,7 @@ export interface Usage {
   readonly isPath?: boolean
   readonly mayBeRead?: true
   readonly isListed?: true
+  readonly isMatch?: true
 }
 
 const url = /^[a-z][a-z\d+.-]{1,20}:\/\//i
@@ -55,6 +56,7 @@ export function record(scanner: Scanner, named: NamedPath): void {
   const { isListed: _, ...kept } = !known || (known.isGuess && !named.isGuess) ? named : known
   scanner.paths.set(key, {
     ...kept,
+    ...((known?.isMatch || named.isMatch) && { isMatch: true }),
     ...(named.isListed && (!known || known.isListed) && { isListed: true }),
     ...((known?.isWritten || named.isWritten) && { isWritten: true }),
     ...((known?.mayBeRead || named.mayBeRead) && { mayBeRead: true }),
@@ -163,7 +165,7 @@ function isPlausible(shell: Shell, value: string, path: string, { isGuess }: Usa
 }
 
 function add(shell: Shell, path: string, usage: Usage): void {
-  const { use, isGuess = false, mayBeRead, isListed } = usage
+  const { use, isGuess = false, mayBeRead, isListed, isMatch } = usage
   const { scanner, origin } = shell
   const isTooBroad = isGuess && use === 'read' && isBroad(scanner, path)
   record(scanner, {
@@ -173,6 +175,7 @@ function add(shell: Shell, path: string, usage: Usage): void {
     ...origin,
     ...(mayBeRead && { mayBeRead }),
     ...(isListed && { isListed }),
+    ...(isMatch && { isMatch }),
   })
 }
 
@@ -220,6 +223,6 @@ function reportPattern(
   if (usage.use === 'parent') return []
   const isGuess =
     usage.isGuess === true || pattern.includes(unknown) || (value === digits && !usage.isPath)
-  for (const path of paths) add(shell, path, { use: usage.use, isGuess })
+  for (const path of paths) add(shell, path, { use: usage.use, isGuess, isMatch: true })
   return paths
 }

@@ -69,6 +69,8 @@ export interface NamedPath extends Origin {
   readonly mayBeRead?: boolean
   /** Set if only `find` lists the path. Whether its output leads to a read is unknown. */
   readonly isListed?: boolean
+  /** Set if a pattern matches the path. A loop over the matches also reports it by name. */
+  readonly isMatch?: boolean
 }
 
 /** A simple command, without wrappers such as `srun`, `mpirun`, `time` and `env`. */

@@ -51,7 +51,7 @@ export const jobs: Record<string, Job> = {
   debugger: { lines: 'gdb --batch true' },
   lock: { lines: 'flock input true' },
   secret: { lines: 'echo $API_TOKEN', env: { API_TOKEN: 'x' } },
-  'no check': { env: { GRIDNODE_BATCH_CHECK: 'off' } },
+  'no check': { env: { GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' } },
   'no agent': { env: { GRIDNODE_BATCH_HELPER: 'off' } },
   'no start directory': { startsAnywhere: true },
 }

@@ -59,7 +59,10 @@ t(
     const outcome = (lines: string, env = {}) => queued(ctx, 'slurm', { lines, env })
     assert.match(await outcome('srun -n 1 strace -c true'), /^stays for debugger: .* tracer/)
     assert.match(await outcome('time perf stat true'), /^stays for profiler: .* profiler/)
-    assert.match(await outcome('strace true', { GRIDNODE_BATCH_CHECK: 'off' }), /^may leave/)
+    assert.match(
+      await outcome('strace true', { GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' }),
+      /^may leave/,
+    )
     assert.match(await outcome('valgrind true; cc -fsanitize=undefined; echo gdb'), /^may leave/)
   },
 )

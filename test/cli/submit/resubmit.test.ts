@@ -159,7 +159,8 @@ t('without a record, it runs the stored copy and says so even with --quiet', asy
 t('repeats a batch command, and copies the results back', async (ctx) => {
   const { gridnode, submit, write, read } = openDirectory(ctx)
   write({
-    'batch.sh': '#!/bin/sh\ngrep ${WORD:?} $1$SLURM_ARRAY_TASK_ID\n',
+    // The site's copy cannot be repeated if it has offered files.
+    'batch.sh': '#!/bin/sh\n#GRID --share .\ngrep ${WORD:?} $1$SLURM_ARRAY_TASK_ID\n',
     in1: 'good',
     in2: 'bad',
   })

@@ -162,7 +162,10 @@ t('[SUPPLY-4] after 16 files of one kind, a task gets those below their director
   const numbered = (prefix: string, suffix: string) =>
     Array.from({ length: 20 }, (_, at) => `${prefix}${at}${suffix}`)
   const [data, objects] = [numbered('data/a/', '.csv'), numbered('.git/objects/', '')]
+  const parts = numbered('part', '')
   const others = [
+    file('NOTES'),
+    file('.old2'),
     file('data/a/deep/like.csv'),
     file('data/a/notes.txt'),
     file('data/a/mode.csv', { mode: 0o640 }),
@@ -173,7 +176,7 @@ t('[SUPPLY-4] after 16 files of one kind, a task gets those below their director
     file('data/b/2.csv'),
     file('above.csv'),
   ]
-  const all = [...[...data, ...objects].map((path) => file(path)), ...others]
+  const all = [...[...data, ...objects, ...parts].map((path) => file(path)), ...others]
   const selection = openSelection(offeredFilesOf({ files: all, directories: [] }))
   const request = (path: string) => {
     const selected = selection.select([path])
@@ -185,4 +188,5 @@ t('[SUPPLY-4] after 16 files of one kind, a task gets those below their director
   assert.equal(request(data[16]!), [...data.slice(16), 'data/a/deep/like.csv'])
   assert.equal(request('data/b/1.csv'), ['data/b/1.csv', 'data/b/2.csv'])
   assert.equal(request('data/a/named.csv'), [])
+  assert.equal(parts.slice(0, 17).map(request).at(-1), parts.slice(16))
 })

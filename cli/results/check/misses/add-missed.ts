@@ -1,17 +1,20 @@
 // [MISS-5] Selects the parts that provide missed files.
 
+import { dirname, extname } from 'node:path'
 import { resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { addPart, type Part, type Selector } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import type { Miss } from './find-misses.ts'
 
-/** Adds each directory with a miss whole if it fits, and otherwise the missed entry. */
+const similarMax = 1_000
+
+/** Adds each directory with a miss whole if it fits, and otherwise the missed entry and similar files. */
 export function addMissed(
   selector: Selector,
   extensible: readonly string[],
   misses: readonly Miss[],
 ): Part[] {
-  const { rules, covered, supply } = selector
+  const { supply } = selector
   const added: Part[] = []
   const tooLarge = new Set<string>()
   for (const { kind, path } of misses) {
@@ -21,13 +24,7 @@ export function addMissed(
     if (isOfHost || directory === undefined || supply?.privacyOf(path, directory)) continue
     if (statusOf(path)?.isFile()) supply?.expected.add(path)
     if (isAdded) continue
-    const isExcluded =
-      rules.privacyOf(path) ||
-      rules.isIgnored(path, statusOf(path)?.isDirectory()) ||
-      isUnder(path, [...covered]) ||
-      // A walk checks where a link leads.
-      resolveLinks(path).real !== path
-    for (const one of [directory, ...(isExcluded ? [] : [path])]) {
+    for (const one of [directory, ...(isExcluded(selector, path) ? [] : [path])]) {
       const part = { path: one, extent: 'whole' } as const
       if (tooLarge.has(one) || !addPart(selector, part)) {
         tooLarge.add(one)
@@ -37,5 +34,33 @@ export function addMissed(
       break
     }
   }
-  return added
+  const files = added.filter(({ path }) => statusOf(path)?.isFile())
+  return [...added, ...addSimilar(selector, files)]
+}
+
+function isExcluded({ rules, covered }: Selector, path: string): boolean {
+  return (
+    !!rules.privacyOf(path) ||
+    rules.isIgnored(path, statusOf(path)?.isDirectory()) ||
+    isUnder(path, [...covered]) ||
+    // A walk checks where a link leads.
+    resolveLinks(path).real !== path
+  )
+}
+
+/** [SUPPLY-9] A task stops at its first withheld file. Half of the space remains for other misses. */
+function addSimilar(selector: Selector, missed: readonly Part[]): Part[] {
+  const { selection, supply, bytesMax } = selector
+  const keyOf = (path: string): string => `${dirname(path)}/*${extname(path)}`
+  const keys = new Set(missed.map(({ path }) => keyOf(path)))
+  let bytesLeft = (bytesMax - selection.bytes + selection.namedBytes) / 2
+  const isWanted = (path: string): boolean =>
+    keys.has(keyOf(path)) && !supply?.privacyOf(path) && !isExcluded(selector, path)
+  return [...selection.stubs]
+    .flatMap(([path, privacy]) => (privacy === 'large' && isWanted(path) ? path : []))
+    .toSorted(new Intl.Collator('en', { numeric: true }).compare)
+    .slice(0, similarMax)
+    .map((path): Part => ({ path, extent: 'whole' }))
+    .filter(({ path }) => (bytesLeft -= Number(selection.files.get(path)!.size)) >= 0)
+    .filter((part) => addPart(selector, part))
 }

@@ -2,7 +2,11 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { receivedText, type ReceivedRow } from '../../../../protocol/api/text/received-text.ts'
+import {
+  namedLinesOf,
+  receivedText,
+  type ReceivedRow,
+} from '../../../../protocol/api/text/received-text.ts'
 import type { RemoteInputs, TransferRow } from '../../../../protocol/api/transfers.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { uploadedText } from '../../../../protocol/rules/jobs/data/upload-text.ts'
@@ -79,17 +83,19 @@ function ReceivedList({ job: { job: id, received = [] } }: { job: JobDetail }): 
   // A list that was loaded earlier lacks the files that were fetched since.
   const rows = received.map((row) => {
     const loaded = all?.find(({ site }) => site === row.site)
-    return loaded ? { ...row, offeredPaths: loaded.offeredPaths } : row
+    return loaded ? { ...row, ...loaded, offered: row.offered } : row
   })
   return (
     <ul class="remote-inputs" aria-label="Files that other sites have received">
       {rows.map((row) => (
         <li>
           {receivedText(row)}
-          <code class="note received-paths">{row.offeredPaths.map(plain).join('\n')}</code>
-          {row.offered > row.offeredPaths.length && (
+          <code class="note received-paths">
+            {[...namedLinesOf(row), ...row.offeredPaths].map(plain).join('\n')}
+          </code>
+          {(row.offered > row.offeredPaths.length || (!!row.named?.files && !row.named.paths)) && (
             <button type="button" class="link" onClick={showAll}>
-              Show all {grouped(row.offered)}
+              Show all {grouped(row.offered + (row.named?.files ?? 0))}
             </button>
           )}
         </li>

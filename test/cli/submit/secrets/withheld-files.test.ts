@@ -36,11 +36,15 @@ for (const [route, directory, command, ...args] of [
   t(`exactly the files with a secret are withheld from ${route}, and are named`, async (ctx) => {
     const bench = await shareBench(ctx, below(directory, { ...secretFiles, ...ordinaryFiles }))
     const { files, layers, err, place } = await bench.submit(command, ...args)
-    const expected = Object.keys(below(directory, ordinaryFiles)).toSorted()
+    // [SUPPLY-1] Only the batch jobs run git.
+    const isSent = (path: string) => command === 'sbatch' || !path.includes('/.git/')
+    const expected = Object.keys(below(directory, ordinaryFiles)).filter(isSent).toSorted()
     assert.equal([layers.length > 0 ? packedFiles(bench) : files, place], [expected, 'anywhere'])
     const words = err.split(/[\s,;]+/)
     assert.equal(
-      Object.keys(below(directory, secretFiles)).filter((one) => !words.includes(one)),
+      Object.keys(below(directory, secretFiles)).filter(
+        (one) => isSent(one) && !words.includes(one),
+      ),
       [],
     )
   })

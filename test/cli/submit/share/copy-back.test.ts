@@ -13,6 +13,7 @@ const t = suite('copy-back outside the job directory')
 async function uncheckedBench(...args: Parameters<typeof shareBench>) {
   const bench = await shareBench(...args)
   bench.rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+  bench.rig.env['GRIDNODE_SHARE'] = '.'
   return bench
 }
 
@@ -46,7 +47,7 @@ for (const [share, paths] of [
       const contentOf = (path: string) =>
         existsSync(absolute(path)) && readFileSync(absolute(path), 'utf8')
       const before = paths.map(contentOf)
-      rig.env['GRIDNODE_SHARE'] = absolute(share)
+      if (share) rig.env['GRIDNODE_SHARE'] += `:${absolute(share)}`
       await wrap(script)
       const written = [...paths, '@/scratch/out/new'].map((path) => [
         rootsDirectory + absolute(path),

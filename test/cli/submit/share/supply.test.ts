@@ -140,7 +140,7 @@ t(
     })
     const order = [...bench.rig.node.chunks.values()].map((one) => Buffer.from(one).toString())
     assert.equal([hasLeaked(bench), order.some((text) => text.includes('b.py'))], [false, false])
-    assert.equal((await bench.wrap('cat notes')).classes.named, inJob('notes'))
+    assert.equal((await bench.wrap('cat notes')).classes.offered, inJob('notes'))
     chmodSync(bench.absolute('~/job/closed/b.py'), 0o600)
     assert.equal((await bench.wrap('tool closed')).classes.withheld, inJob('closed/b.py notes'))
     for (const [share, withheld] of [
@@ -158,6 +158,55 @@ t(
     }
   },
 )
+
+t(
+  '[SUPPLY-1] a private file does not leave because of a pattern, a neighbor or a guess',
+  async (ctx) => {
+    const bench = await privateBench(ctx, {
+      ...filesOf('in.csv in.csv.key'),
+      '~/job/a.py': 'SKIP = ["./notes"]\n',
+    })
+    chmodSync(bench.absolute('~/job/in.csv.key'), 0o600)
+    for (const [script, withheld] of [
+      ['wc -l in.csv', 'in.csv.key notes'],
+      ['for f in *; do echo $f; done; rm -f n*', 'in.csv.key notes'],
+      ['echo new >notes', 'in.csv.key'],
+      ['test -f notes', 'in.csv.key'],
+      ['python3 a.py', 'in.csv.key'],
+    ] as const) {
+      const { classes } = await bench.wrap(script)
+      assert.equal(
+        [classes.withheld, classes.named.includes('~/job/notes')],
+        [inJob(withheld), false],
+        script,
+      )
+    }
+  },
+)
+
+t('[SUPPLY-1] a link offers nothing of a private directory', async (ctx) => {
+  const bench = await privateBench(ctx, {
+    '~/papers/open': 'x',
+    '~/papers/closed/sub/a': 'x',
+    '~/job/to-open': '-> ~/papers/open',
+    '~/job/to-sub': '-> ~/papers/closed/sub',
+    '~/job/to-file': '-> ~/papers/closed/sub/a',
+  })
+  chmodSync(bench.absolute('~/papers/closed'), 0o700)
+  assert.equal((await bench.wrap('true')).classes.offered, ['~/papers/open'])
+})
+
+t('[SUPPLY-1] --in sends no history, and of the current directory no private file', async (ctx) => {
+  const bench = await privateBench(ctx, filesOf('a .git/HEAD lib/b lib/.git/HEAD'))
+  mkdirSync(bench.absolute('~/job/.git/branches'))
+  const sent = (...paths: string[]) =>
+    bench.submit('submit', ...paths.flatMap((one) => ['--in', one]), '--', 'true')
+  const { files, err } = await sent('.')
+  assert.equal(files, inJob('a lib/b'))
+  assert.match(err, /not sent, because they are private: .*\/\.git, .*\/notes;/)
+  assert.equal((await sent('lib', 'notes')).files, inJob('lib/b notes'))
+  assert.equal((await sent('.', '.git')).files, inJob('.git/HEAD a lib/b'))
+})
 
 t('[SUPPLY-1] a file that find only lists is not named', async (ctx) => {
   const bench = await privateBench(ctx, filesOf('a.csv in/1 used.csv'))
@@ -246,6 +295,11 @@ t(
   },
 )
 
+function submitWith(bench: Awaited<ReturnType<typeof privateBench>>, lines: string) {
+  writeFileSync(bench.absolute('@/job.sh'), `#!/bin/sh\n${lines}\n`)
+  return bench.submit('sbatch', '@/job.sh')
+}
+
 t('[SUPPLY-1] a job without a record gets only what it names or declares', async (ctx) => {
   const bench = await privateBench(ctx, {
     ...filesOf('a b in/1 out/old .git/HEAD'),
@@ -256,10 +310,11 @@ t('[SUPPLY-1] a job without a record gets only what it names or declares', async
   })
   bench.rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
   const none = { offered: [], withheld: [] }
-  const { classes } = await bench.wrap('tool a in >out/new')
+  const refused = await bench.call('sbatch', '--wrap', 'tool a in >out/new')
+  assert.equal([refused.code, refused.err.includes("'#GRID --share .'")], [1, true])
+  const { classes } = await submitWith(bench, '#GRID --in a\ntool in >out/new')
   assert.equal(classes, { named: ['~/data/linked', ...inJob('a in/1')], ...none })
-  assert.match(lastJob(bench).record.omissions!.join(), "add '#GRID --share .'")
-  const git = await bench.wrap('git status')
+  const git = await submitWith(bench, '#GRID --in a\ngit status')
   assert.equal(git.place, 'home')
   assert.match(git.err, '~/job/.git is not sent, because it is version history; add --share')
   bench.rig.node.chunks.clear()
@@ -315,7 +370,8 @@ t('[SUPPLY-1] a job leaves from a large directory without reading it', async (ct
   assert.ok(classes.offered.includes('~/job/results/small'))
   assert.match(err, /too large to send, except for the files that the job names: (medium, results)/)
   bench.rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
-  assert.equal((await bench.wrap('cat in')).files, inJob('in'))
+  assert.equal((await bench.wrap('cat in')).place, 'home')
+  assert.equal((await submitWith(bench, '#GRID --in in\ncat in')).files, inJob('in'))
 })
 
 t(
@@ -337,6 +393,17 @@ t(
     assert.ok(!hasLeaked(bench))
   },
 )
+
+t('[SUPPLY-9] the files beside a missed one are offered, as far as they fit', async (ctx) => {
+  const bench = await privateBench(ctx, filesOf('1.h5 2.h5 3.h5 10.h5 4.nc'), { inPlace: true })
+  for (const name of inJob('1.h5 2.h5 3.h5 10.h5 4.nc'))
+    truncateSync(bench.absolute(name), 9 * 2 ** 20)
+  bench.rig.env['GRIDNODE_SHARE_BYTES'] = '40MiB'
+  await bench.wrap('tool')
+  lastJob(bench).report('withheld ~/job/1.h5')
+  const { named, offered } = (await bench.wrap('tool')).classes
+  assert.equal([named, offered], [inJob('1.h5'), inJob('2.h5')])
+})
 
 t('[SUPPLY-9] a repair adds a large file, but never a private one', async (ctx) => {
   const bench = await largeBench(ctx)

@@ -120,7 +120,7 @@ t(
     assert.ok(code !== 0)
     assert.match(err, 'it uses $DISK, which this cluster sets when a job starts')
     await wrap(`DISK=$(mktemp -d)\n${script}`)
-    rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+    Object.assign(rig.env, { GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' })
     await wrap(script)
   },
 )
