@@ -7,12 +7,7 @@
 
 import { dirname } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
-import {
-  isInside,
-  isMountPoint,
-  layersMax,
-  systemDirectories,
-} from '../../../protocol/rules/jobs/roots.ts'
+import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { existingParent, isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { isGitSettings } from '../secrets/git-settings.ts'
@@ -40,6 +35,7 @@ import { isHomeSetting } from '../share/share.ts'
 import { withStepRecords } from '../share/step-records.ts'
 import { privacyTexts } from '../share/supply.ts'
 import { installationAbove } from '../software/installation-above.ts'
+import { addFileLayer, isShared } from './file-layers.ts'
 import {
   addDataLayer,
   addListedLayers,
@@ -70,15 +66,8 @@ interface Planner {
 
 const sendingAdvice = 'to send it, add --share FILE'
 const pathsMax = 50_000
-/** Leaves layers for the large files that the job names later. */
-const smallLayersMax = 32
-/** Leaves layers for the directories of other users, which cannot be copied instead. */
-const fileLayersMax = layersMax - 16
-const sharedBytesMin = 2 ** 20
 /** These are local to each node of a cluster. */
 const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
-/** Programs only read the files that users keep in such directories. */
-const referenceDirectories = /\/(refs?|references?|genomes?|db|databases?)\//i
 /** A user's environment needs these, and their licenses allow copies. */
 const packageManagers = /\/(micromamba|uv|pixi)$/
 /** The host provides `module` itself. */
@@ -393,26 +382,6 @@ function addFile(planner: Planner, used: UsedPath): void {
   if (addTo(planner, { path, extent: 'whole' })) return
   if (isOnly(used, 'write') || certainty === 'linked') draft.selection.withheld.push(path)
   else withhold(draft, path, 'too_large', { ...tooLarge(draft, path), origin })
-}
-
-/** Returns whether tasks can share a file of the user. A program may replace any other argument. */
-function isShared(draft: Draft, { path, uses, certainty, isChanged }: UsedPath): boolean {
-  if (uses.has('write') || draft.selection.files.has(path) || draft.supply?.privacyOf(path))
-    return false
-  // A read-only file can still be renamed or removed.
-  if (!mayAccess(path, 'write') && !(isChanged && mayAccess(dirname(path), 'write'))) return true
-  if (draft.listed.some((one) => one.isReadOnly && isInside(path, one.path))) return true
-  if (isChanged || certainty !== 'named' || isListed(draft, path)) return false
-  const isLarge = (statusOf(path)?.size ?? 0) >= sharedBytesMin
-  return referenceDirectories.test(path) || (draft.isArray && isLarge)
-}
-
-/** The cache is open to the host's users who learn a name, so restricted files are copied instead. */
-function addFileLayer({ draft, queue }: Planner, path: string): boolean {
-  const isSmall = (statusOf(path)?.size ?? 0) < sharedBytesMin
-  if (draft.isConfined || isUnder(path, draft.noExport)) return false
-  if (draft.layers.length >= (isSmall ? smallLayersMax : fileLayersMax)) return false
-  return addDataLayer(draft, path, queue) === 'added'
 }
 
 /** Adds a path that the user can only read. */
