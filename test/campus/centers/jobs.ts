@@ -108,7 +108,8 @@ export const ordinaryJobs = {
   },
   venv: {
     prepare: `python3 -m venv --without-pip .venv
-    echo 'from statistics import mean' >$(echo .venv/lib/python*/site-packages)/labtools.py`,
+    echo 'from statistics import mean' >$(echo .venv/lib/python*/site-packages)/labtools.py
+    .venv/bin/python -m compileall -q .venv/lib`,
     result: ['mean.txt', /^3\n$/],
   },
   conda: { own: ['conda'], result: ['primes.txt', /envs\/analysis 2 168\n$/] },
