@@ -2,7 +2,7 @@
 // belongs to the whole machine, so each version gets a virtual machine: a User Mode Linux kernel
 // that runs as a process and has read-only access to this machine's files.
 
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EndedTask } from '../../../node/scheduler/driver.ts'
@@ -59,6 +59,14 @@ while :; do sleep 1; done
 `,
         { mode: 0o755 },
       )
+      const library = join(directory, 'register-state.so')
+      execFileSync('cc', [
+        '-shared',
+        '-fPIC',
+        '-o',
+        library,
+        join(import.meta.dirname, 'register-state.c'),
+      ])
       const { stdout } = spawnSync(
         'linux.uml',
         [
@@ -72,7 +80,11 @@ while :; do sleep 1; done
           'quiet',
           `uml_dir=${directory}/`,
         ],
-        { encoding: 'utf8', timeout: 800_000, env: { PATH: process.env['PATH'], HOME: directory } },
+        {
+          encoding: 'utf8',
+          timeout: 800_000,
+          env: { PATH: process.env['PATH'], HOME: directory, LD_PRELOAD: library },
+        },
       )
       const text = /^RESULT (.*)$/m.exec(stdout)?.[1]
       assert.ok(text, stdout.slice(-4_000))
