@@ -69,7 +69,7 @@ async function findPublicInputs({ terminal }: Context, { local, options }: JobIn
   const withholds: Withholds = (real, source, input) => {
     if (isPrivate(real)) return withheld.push(source) > 0
     const supply = supplies.getOrInsertComputed(input, () => supplyFor(terminal.cwd, input))
-    if (options.place === 'home' || !supply.privacyOf(real)) return false
+    if (options.place === 'home' || !isInside(real, input) || !supply.privacyOf(real)) return false
     restricted.add(repositoryAbove(source) ?? source)
     return true
   }
