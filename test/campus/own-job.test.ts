@@ -155,7 +155,9 @@ together(
       'sleep 600',
     )
     // A refusal would make the run of a checked job invalid.
-    const { out, err } = await work.attempt('GRIDNODE_BATCH_CHECK=off sbatch -W --parsable job.sh')
+    const { out, err } = await work.attempt(
+      'GRIDNODE_BATCH_CHECK=off GRIDNODE_SHARE=. sbatch -W --parsable job.sh',
+    )
     assert.match(out, /^\d+\n$/, err)
     const id = out.trim()
     const shown = await work.run(`ls -A; scontrol show job ${id}`)

@@ -226,6 +226,7 @@ t(
       XDG_CONFIG_HOME: own,
       GRIDNODE_DIR: home().directory,
       GRIDNODE_BATCH_CHECK: 'off',
+      GRIDNODE_SHARE: '.',
     }
     const sbatch = ['compat', '--as', 'slurm/sbatch', '--', '--wait', 'flow.sh']
     const { code, err } = await run(program, sbatch, { cwd, env })

@@ -115,7 +115,13 @@ function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
   const ran = spawnSync(command!, args, {
     encoding: 'utf8',
     cwd: home,
-    env: { PATH: process.env['PATH'], HOME: home, GRIDNODE_BATCH_CHECK: 'off', ...env },
+    env: {
+      PATH: process.env['PATH'],
+      HOME: home,
+      GRIDNODE_BATCH_CHECK: 'off',
+      GRIDNODE_SHARE: '.',
+      ...env,
+    },
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }

@@ -315,7 +315,9 @@ t.together('[FORWARD-4] a job leaves although a file in its directory keeps grow
 
 t.together('[MISS-10] an exported GRIDNODE_BATCH_CHECK=off turns the recorder off', async () => {
   const one = directory('unrecorded', 'grep TracerPid /proc/self/status')
-  const id = await one.run('GRIDNODE_BATCH_CHECK=off sbatch --parsable -p grid -t 5 -o out job.sh')
+  const id = await one.run(
+    'GRIDNODE_BATCH_CHECK=off GRIDNODE_SHARE=. sbatch --parsable -p grid -t 5 -o out job.sh',
+  )
   await one.until(id, /^COMPLETED grid-proxy/)
   assert.match(one.read('out'), /^TracerPid:\t0$/m)
 })

@@ -41,7 +41,7 @@ for (const [name, command] of Object.entries(commands)) {
     const options = '-t 5 --mem 400'
     const id = await forwarded!.submit(`-p grid ${options}`)
     // Without a home, an obstructed job must be declared.
-    const declared = name === 'semaphore' ? '' : 'GRIDNODE_BATCH_CHECK=off '
+    const declared = name === 'semaphore' ? '' : 'GRIDNODE_BATCH_CHECK=off GRIDNODE_SHARE=. '
     await user.run(`${declared}GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W ${options} job.sh`, {
       cwd: batch!.cwd,
       compat: 'slurm',

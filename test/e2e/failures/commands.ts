@@ -12,7 +12,7 @@ export function commandsAt(ctx: Context, site: Site): (...words: string[]) => Pr
   return async (...words) => {
     const { code, stdout, stderr } = await run([program, ...words], {
       cwd,
-      env: { ...env, PATH: process.env['PATH']!, GRIDNODE_BATCH_CHECK: 'off' },
+      env: { ...env, PATH: process.env['PATH']!, GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' },
       timeoutMs: 300_000,
     })
     assert.ok(code === 0 || words[0] === 'status', `gridnode ${words[0]}: ${stderr}`)

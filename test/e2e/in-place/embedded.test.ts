@@ -236,7 +236,10 @@ t('[OWNER-1] submit keeps its own directory, and sees all other paths as its own
 t('[OWNER-1] a guest stays in the sandbox', () => {
   // On one machine, the owner has the path too, and so would be warned of a missed file.
   const options = '--memory=64MiB --sites=remote'
-  const here = newPlace({}, { GRIDNODE_BATCH_OPTIONS: options, GRIDNODE_BATCH_CHECK: 'off' })
+  const here = newPlace(
+    {},
+    { GRIDNODE_BATCH_OPTIONS: options, GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' },
+  )
   const hidden = Buffer.from(sites()[1]!.directory).toString('base64')
   const id = sbatch(
     here,

@@ -81,7 +81,10 @@ for (const [name, smallFiles] of [
     await compare(here)
     put(`${path}/more/new`, 'new')
     rmSync(`${path}/more/0`)
-    await compare({ ...here, env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off' } })
+    await compare({
+      ...here,
+      env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' },
+    })
   })
 }
 
