@@ -136,7 +136,7 @@ function refusalOf(job: JobFacts): string | undefined {
   const advice =
     job.way === 'submit'
       ? 'list its inputs with --in, or add --no-share if it has none'
-      : 'set GRIDNODE_BATCH_CHECK=off'
+      : 'set GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off'
   return `the job cannot be checked for missed files: ${reason}; to run it unchecked, ${advice}`
 }
 

@@ -316,7 +316,7 @@ export const stayRows: readonly StayRow[] = [
     code: 'debugger',
     scope: 'returning',
     reason: 'it runs a debugger, a tracer or a leak checker, which cannot work in a checked run',
-    remedy: 'remove that command, or set GRIDNODE_BATCH_CHECK=off',
+    remedy: 'remove that command, or set GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off',
     // [HOST-6] The host would stop the run.
     applies: ({ plan }, isChecked) => plan?.usesDebugger && isChecked,
     preventsCheck: true,
@@ -325,7 +325,7 @@ export const stayRows: readonly StayRow[] = [
     code: 'job_option',
     scope: 'returning',
     reason: 'it has --may-submit, and an invalid run could not recall the jobs that it submits',
-    remedy: 'set GRIDNODE_BATCH_CHECK=off',
+    remedy: 'set GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off',
     applies: ({ options }, isChecked) => options.maySubmit !== undefined && isChecked,
     preventsCheck: true,
   },

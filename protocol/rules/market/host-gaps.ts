@@ -32,5 +32,5 @@ export function recordGapOf(
 export function gapAdvice({ reason }: Pick<HostGap, 'reason'>): string {
   return reason === 'outdated'
     ? 'ask the administrator of the site that must upgrade'
-    : "ask that site's administrator to run 'gridnode health' and 'gridnode admin probe', which name the cause, or submit the job with GRIDNODE_BATCH_CHECK=off"
+    : "ask that site's administrator to run 'gridnode health' and 'gridnode admin probe', which name the cause, or submit the job with GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off"
 }

@@ -26,9 +26,9 @@ t('[SUPPLY-7] status lists them after a crash, but not for another user', async 
   const text = await status()
   assert.match(text, /received +b\.example: 1 named file \(6 B\) and 12 files on use\n +<b>bold\n/)
   assert.match(text, /part-18\n +2 more: gridnode status .*--received/)
-  assert.match(await status('--received'), /part-18\n +part-19\n +part-20\n/)
+  assert.match(await status('--received'), /table \(named\)\n[^]*part-18\n +part-19\n +part-20\n/)
   const { received } = JSON.parse(await status('--received', '--json')) as JobDetail
-  const named = { files: 1, bytes: 6 }
+  const named = { files: 1, bytes: 6, paths: ['table'] }
   assert.equal(received, [{ site: 'b.example', named, offered: 12, offeredPaths: offeredNames }])
   const draft = await home.client.get<object>(`/v1/view/jobs/${job}/again`)
   assert.equal(['inputs' in draft, 'inputsGone' in draft], [false, true])

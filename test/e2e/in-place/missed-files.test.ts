@@ -353,9 +353,12 @@ t('submit warns of a variable that the script reads, and shows the output in a p
 t('[HANDLE-3] a job that cannot be checked is refused until it is declared', () => {
   const here = remotePlace()
   put(join(here.directory, 'job.sh'), '#!/bin/sh\nstrace -o trace true\n')
-  const unchecked = { ...here, env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off' } }
+  const unchecked = {
+    ...here,
+    env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off', GRIDNODE_SHARE: '.' },
+  }
   for (const [command, advice] of [
-    [['sbatch'], 'GRIDNODE_BATCH_CHECK=off'],
+    [['sbatch'], 'GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off'],
     [[program, 'submit'], '--no-share'],
   ] as const) {
     const { code, err } = attempt(here, [...command, 'job.sh'])

@@ -50,8 +50,9 @@ t('[MISS-10] a task runs again at its home, and the advice turns the recorder of
   const here = newPlace()
   const id = submit(here)
   await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
-  const [, name, value] = /(GRIDNODE_\w+)=(\w+)/.exec(gridnode(here, 'status', id))!
-  const advised = await copiedBack(submit({ ...here, env: { ...here.env, [name!]: value! } }))
+  const settings = gridnode(here, 'status', id).matchAll(/(GRIDNODE_\w+)=(\w+|\.)/g)
+  const advice = Object.fromEntries(settings.map(([, name, value]) => [name!, value!]))
+  const advised = await copiedBack(submit({ ...here, env: { ...here.env, ...advice } }))
   assert.equal(
     [advised.state, advised.sites, advised.walltimeSeconds],
     ['done', ['b.example'], limitSeconds],

@@ -37,7 +37,7 @@ const expensiveMsMin = minuteMs
 const margin = 2
 const addedFactorMax = 4
 const advice =
-  "to run without the recorder, declare the inputs with '#GRID --share PATH' and submit with GRIDNODE_BATCH_CHECK=off"
+  "to run without the recorder, declare other inputs with '#GRID --share PATH' and submit with GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off"
 
 /** Remembers the cost of a finished run. Returns undefined if there is nothing new to report. */
 export function noteCost(

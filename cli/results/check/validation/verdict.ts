@@ -79,7 +79,7 @@ export function verdictOf(run: Run, shown: Shown = (path) => path): Verdict | un
     return { code: 'unrecorded', text: 'ran without a record of its files', isTransient: true }
   if (record === 'incomplete') {
     const text =
-      'has only a partial record of its files; GRIDNODE_BATCH_CHECK=off accepts such runs'
+      'has only a partial record of its files; GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off accepts such runs'
     return { code: 'unrecorded', text }
   }
   const foreign = record === 'complete' && run.deleted.find((path) => !hasDeleted(uses, path))

@@ -20,7 +20,7 @@ export function blockedBy({ report }: HomeTask): string | undefined {
 /** Returns a clause if the recorder has obstructed a checked task, which must not run without it. */
 export function obstructedBy(turn: Turn, { job, report }: HomeTask): string | undefined {
   return report?.spoiled === 'recorder' && checkOf(documentOf(turn, job))?.required
-    ? `${spoiledTexts.recorder}; to run it unchecked, set GRIDNODE_BATCH_CHECK=off`
+    ? `${spoiledTexts.recorder}; to run it unchecked, set GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off`
     : undefined
 }
 
