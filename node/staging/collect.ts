@@ -46,7 +46,7 @@ import { inputLinkFollower } from './input-links.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
-import { hasStubMode, openStubs } from './stubs.ts'
+import { hasStubMode, isUntouched, openStubs } from './stubs.ts'
 import {
   openTreeBuilder,
   type BuiltTree,
@@ -152,7 +152,9 @@ export async function collectTree(
         const stub = hasStubMode(stats) && (await stubOf(handle))
         if (filter.isShadowed(path))
           return stub ? undefined : noteShadowed(builder, options, { path, stats })
-        if (stub) builder.stored({ ...stub, path })
+        if (stub && !isUntouched(stub, stats))
+          builder.problem({ path, reason: 'changed', problem: 'was written without the recorder' })
+        else if (stub) builder.stored({ ...stub, path })
         else if (!external) {
           await builder.file(path, handle, stats)
         } else if (sent.push(await externalFile(top, path, handle)) > limits.filesPerManifest) {

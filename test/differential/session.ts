@@ -75,7 +75,7 @@ export function slurm(session: Session, name: string, ...args: string[]) {
 }
 
 /** [SUPPLY-1] The user shares these, because a script that decodes its paths could not use them. */
-function restrictedIn(directory: string): string[] {
+export function restrictedIn(directory: string): string[] {
   return readableEntries(directory, Infinity).flatMap((entry) => {
     const path = `${directory}/${entry.name}`
     if ((lstatSync(path).mode & 0o044) !== 0o044) return path

@@ -67,7 +67,7 @@ together('[STAGE-13] the tasks of a job account copy a shared tree when they sta
   const work = project('shared', 'sge')
   await work.run(`mkdir many private; for n in $(seq 80); do echo $n >many/$n; done
   echo key >private/key; chmod 600 private/key; chmod 700 private; ln -s many/7 link; touch gone; touch -d @1000000000 private`)
-  await work.run(`sbatch -W -t 1 -a 1-2 -o out%a --wrap 'stat -c %a private private/key; cat link; stat -c %Y private
+  await work.run(`GRIDNODE_SHARE=many sbatch -W -t 1 -a 1-2 -o out%a --wrap 'stat -c %a private private/key; cat link; stat -c %Y private
     rm -f gone; echo changed >many/$SLURM_ARRAY_TASK_ID'`)
   assert.equal(await work.run('cat out1 out2'), '700\n600\n7\n1000000000\n'.repeat(2))
   assert.equal(await work.run('cat many/[123]; ls gone 2>&- || :'), 'changed\nchanged\n3\n')
@@ -213,7 +213,7 @@ together(
       await work.run(
         'echo a | tee notes >open; chmod 600 notes; chmod 664 open; mkdir -m 710 private',
       )
-      await work.run(`gridnode submit --sites ${host}.example --in . --out d/ --out seen \\
+      await work.run(`gridnode submit --sites ${host}.example --in . --in notes --in private --out d/ --out seen \\
       --fetch ../got-${host} -- sh -c '${script}'`)
       // A setuid bit would make a checked run invalid.
       await work.run(`sbatch -W -t 1 --wrap '${script.replace('4755', '755')}'`)

@@ -7,6 +7,7 @@ import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { caseText, operationsOf, submittedScript, type Case } from '../../differential/case.ts'
 import { generateCase, seedsWhere } from '../../differential/generate.ts'
+import { restrictedIn } from '../../differential/session.ts'
 import { differingPaths, readTree, writeTree } from '../../differential/tree.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
@@ -58,11 +59,16 @@ async function submitBoth(
   }
   await site.user('root').run(`chown -hR ${owner}: ${user.home}/cases; chmod 700 ${user.home}`)
   for (const one of seeds) {
+    const top = `${pathsOf(one)[1]}/project/run`
+    const entries = restrictedIn(top).map(
+      (path) => `.${path.slice(top.length).replaceAll(':', '${COLON}')}`,
+    )
+    const shared = `export COLON=: GRIDNODE_SHARE=${singleQuoted(entries.join(':'))}`
     const script = Object.entries(sides).map(
       ([side, sbatch]) =>
         `cd ~/cases/${side}/${one}/project/run && ${submission(generateCase(one), sbatch)}`,
     )
-    await user.run(script.join(' &&\n'), { compat: 'slurm' })
+    await user.run([shared, ...script].join(' &&\n'), { compat: 'slurm' })
   }
   return async () => {
     await user.run(shellWait('[ -z "$(squeue -h --me)" ]'))

@@ -76,7 +76,8 @@ t('quote --all shows what sbatch would send, or why the job would stay', async (
   }
   const plain = await preview('cat data/a')
   assert.match(plain, "with sbatch\nthe job enters this cluster's queue\nit may leave")
-  assert.match(plain, 'data/ (2 files), job.sh, notes\n')
+  assert.match(plain, "from the job's directory: data/ (1 file)\n")
+  assert.match(plain, 'opens it: .gridnodeignore, data/ (1 file), job.sh, notes\n')
   assert.match(await preview('sbatch job.sh'), /^it stays at this site: line 3: .*submits jobs/m)
   assert.match(await preview('#GRID --sites home'), /^it stays at this site: it is restricted/m)
   assert.match(

@@ -135,6 +135,16 @@ t('[SUPPLY-5] a dependent job and a requeued one get the remaining stubs', async
   assert.match(read(here, 'unread') + read(here, 'private'), /^five-unread\n\0+five-private\n/)
 })
 
+t('[SUPPLY-5] a run does not count if an untraced process has written to a stub', async () => {
+  const { here } = placeWith('untraced', ['log'])
+  const id = sbatch(here, '-o', 'out', '--wrap', pauseAs('untraced'))
+  const own = await pausedAs('untraced')
+  writeFileSync(join(own, '../log'), 'new\n')
+  writeFileSync(join(own, 'go'), '')
+  assert.equal((await copiedBack(id)).state, 'failed')
+  assert.match(read(here, 'log'), /^untraced-log\n/)
+})
+
 t('[SUPPLY-1] a job leaves from a directory with 50 GB that it does not read', async () => {
   const { here } = placeWith('six', ['small'])
   const large = Array.from({ length: 50 }, (_, at) =>
