@@ -210,6 +210,7 @@ export async function followTheRest(site: Terminal): Promise<void> {
   await site.follow('Name who maintains your modules')
   assert.match(await site.follow('What the federation has saved'), /^Hosted +\d+ jobs?,/m)
   await site.run('gridnode', 'gridnode admin reload')
+  await site.follow('The embedded sandbox')
 }
 
 /** Sets up and removes overflow, each after a failure of systemctl. */

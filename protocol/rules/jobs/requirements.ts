@@ -76,7 +76,7 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   queues: { kind: 'list', help: 'queue names: "long" in queues' },
   ...renamed('abilities', 'list', 'supported features: "gpus" in capabilities'),
   sandbox: { kind: 'text', help: 'task sandbox: bubblewrap, pod, none' },
-  guest_network: { kind: 'text', help: "private, or shared with the node's other users" },
+  guest_network: { kind: 'text', help: 'private, or shared with the node' },
   ...renamed('memory_kept_by', 'text', 'cgroups, sampling, scheduler or none'),
   processes_per_task_max: { kind: 'integer', help: 'maximum processes and threads per task' },
   open_files_max: { kind: 'integer', help: 'maximum open files per process' },
