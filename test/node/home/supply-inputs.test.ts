@@ -183,7 +183,8 @@ t('[SUPPLY-7] the record precedes the bytes, and lasts as long as the job', asyn
   assert.equal(await rest.store.has(sha256Hex('<beta>')), false)
   pair.pass(world, 20_000)
   assert.ok(pair.view(home).get('archivedJobs', job.id), 'the job is archived')
-  assert.equal([home.tables.get('suppliedFiles')?.size, await received(true)], [0, expected])
+  const complete = expected.map((row) => ({ ...row, named: { ...named, paths: ['job.sh'] } }))
+  assert.equal([home.tables.get('suppliedFiles')?.size, await received(true)], [0, complete])
   pair.pass(world, 60_000)
   const left =
     pair.view(home).get('jobs', job.id) ?? pair.view(home).get('suppliedFiles', rest.contractOf(b))
