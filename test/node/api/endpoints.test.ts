@@ -46,6 +46,7 @@ t('parse query parameters, and apply defaults for missing ones', () => {
   })
   assert.equal(read('GET /v1/jobs/:id?tasks=3-5,9', 'abcd'), {
     id: 'abcd',
+    received: 0,
     tasks: [
       [3, 5],
       [9, 9],
