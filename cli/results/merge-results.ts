@@ -64,12 +64,12 @@ export function openMerge(task: MergeTask, sent: TreeListing, results: ResultTre
     results.lookups?.entries.flatMap(({ kind, path }) => (kind === 'written' ? path : [])),
   )
   // [SUPPLY-8] A host that returns an untouched stub must not empty the user's file.
-  const isStub = ({ path, sizeBytes, modifiedEpochUs: time }: ResultFile): boolean =>
+  const isUntouchedStub = ({ path, sizeBytes, modifiedEpochUs: time }: ResultFile): boolean =>
     sizeBytes === 0 &&
     isWithheld(given.get(path)) &&
     !written.has(localPath(task.share, path)) &&
     (!time || time === fileOf(given.get(path))!.modifiedEpochUs)
-  const tree = { ...results, files: results.files.filter((file) => !isStub(file)) }
+  const tree = { ...results, files: results.files.filter((file) => !isUntouchedStub(file)) }
   return {
     ...task,
     tree,

@@ -7,12 +7,12 @@
 
 import { parseHash, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { defersOffered } from '../../protocol/machine/home/supplied-files.ts'
 import {
   encodeMessage,
   type Message,
   type MessageOf,
 } from '../../protocol/machine/model/messages.ts'
+import { defersOffered } from '../../protocol/rules/jobs/data/lookups.ts'
 import { siteLayersOf } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'

@@ -2,8 +2,8 @@
 // those that only offered files have. Assigns these classes to inherited files.
 
 import type { Hash } from '../../protocol/base/ids.ts'
-import { defersOffered } from '../../protocol/machine/home/supplied-files.ts'
 import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
+import { defersOffered } from '../../protocol/rules/jobs/data/lookups.ts'
 import { isGeneratedInput } from '../../protocol/rules/jobs/data/lookups.ts'
 import { isStub } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'

@@ -2,9 +2,10 @@
 // files among them before any is sent [SUPPLY-7].
 
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
-import { defersOffered, mayRunTasks } from '../../protocol/machine/home/supplied-files.ts'
+import { mayRunTasks } from '../../protocol/machine/home/supplied-files.ts'
 import type { HomeTranche } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
+import { defersOffered } from '../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'

@@ -3,7 +3,7 @@
 
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { defersOffered } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import {
   withoutLinkCopies,
@@ -39,28 +39,30 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
   const given = trees.later ?? trees.submitted
   const inheritedIn = (manifest: Manifest) =>
     trees.later ? listFileOf(manifest, inheritedListPath) : []
-  // A tree without any list or large file is fetched entirely, in this one pass.
-  // The attributes, which show the stubs, arrive only with the first pass.
   const isPlain = (manifest: Manifest): boolean =>
-    !data && !roots && inheritedIn(manifest).length === 0 && !checkOf(document)?.required
-  const hasLarge = ({ files }: Manifest): boolean => largeFilesOf(staging, files).length > 0
-  const fetched = await given?.fetch(
+    !data && !roots && inheritedIn(manifest).length === 0
+  // The attributes, which show the stubs, arrive only with the first pass.
+  const isOnePass = (manifest: Manifest): boolean =>
+    isPlain(manifest) &&
+    !defersOffered(document) &&
+    largeFilesOf(staging, manifest.files).length === 0
+  if (!given) {
+    if (data || roots) throw invalidList('the job has no input tree')
+    return { manifest: emptyManifest }
+  }
+  const fetched = await given.fetch(
     (found) =>
-      isPlain(found) && !hasLarge(found)
+      isOnePass(found)
         ? found.files
         : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
     { signal, ...(!data && !roots && { onProgress }) },
   )
-  const manifest = fetched && withStubs(fetched, { document, isLocal: !given?.peer })
-  if (given && manifest && isPlain(manifest) && hasLarge(manifest))
+  const manifest = withStubs(fetched, { document, isLocal: !given.peer })
+  if (isOnePass(manifest)) return { manifest }
+  if (isPlain(manifest))
     return { manifest, large: await fetchFiles(staging, given, withoutLinkCopies(manifest).files) }
-  if (manifest ? isPlain(manifest) : !data && !roots) return { manifest: manifest ?? emptyManifest }
-  if (!given || !manifest) throw invalidList('the job has no input tree')
   const [inheritedFile] = inheritedIn(manifest)
   if (inheritedFile && !mayDownload) return undefined
-
-  if (!data && !roots && !inheritedFile)
-    return { manifest, large: await fetchFiles(staging, given, withoutLinkCopies(manifest).files) }
 
   const { submitted, dataList } = await submittedInputs(staging, manifest)
   const inherited = inheritedFile && (await readDataList(staging.store, given, inheritedFile))

@@ -1,10 +1,11 @@
 // [SUPPLY-2] Replaces the offered and private inputs of a tree by empty files, and lists them for the
 // recorder. Pure.
 
-import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { defersOffered } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isStub, modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { hasContent } from '../../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { isOutsideInput } from '../../staging/collect-outside.ts'
 import { StagingError } from '../../staging/staging-error.ts'
@@ -18,8 +19,8 @@ export const [stubListName, wantedName, supplyName] = [
   'record-supply',
 ]
 
-/** [SUPPLY-3] A task waits this long for a file, and longer for a large one. Tests lower it. */
-export const supplyDeadline = { seconds: 300, bytesPerSecond: 2 ** 20 }
+/** [SUPPLY-3] A task waits this long for a file, and longer for a large one. */
+const [waitSecondsMin, bytesPerSecondMin] = [300, 2 ** 20]
 
 interface Stub extends ManifestFile {
   readonly stubBytes?: number
@@ -32,8 +33,7 @@ export function withStubs(
 ): Manifest {
   if (!manifest.files.some(isStub)) return manifest
   // Only the recorder keeps a task from reading a stub.
-  if (!checkOf(document)?.required)
-    return { ...manifest, files: manifest.files.filter(({ withheldBytes }) => !withheldBytes) }
+  if (!defersOffered(document)) return { ...manifest, files: manifest.files.filter(hasContent) }
   const files = manifest.files.map((file): Stub => {
     const isOffered = file.offeredBy && !isLocal && isInTaskView(document, file.path)
     const stubBytes = file.withheldBytes ?? (isOffered ? file.sizeBytes : 0)
@@ -64,13 +64,14 @@ export function stubFiles(
     throw new StagingError('PLACE_REFUSED', 'the inputs of the job need the recorder')
   const entries = stubs.map((stub) => {
     const { path, stubBytes = 0, withheldBytes, modifiedEpochUs = 0, modifiedExtraNs = 0 } = stub
-    const { seconds, bytesPerSecond } = supplyDeadline
-    const waitSeconds = withheldBytes ? 0 : seconds + Math.floor(stubBytes / bytesPerSecond)
+    const waitSeconds = withheldBytes
+      ? 0
+      : waitSecondsMin + Math.floor(stubBytes / bytesPerSecondMin)
     const mode = (modeOf(stub) & ~stubBit).toString(8)
     const modifiedNs = BigInt(modifiedEpochUs) * 1_000n + BigInt(modifiedExtraNs)
     return `${waitSeconds} ${mode} ${stubBytes} ${modifiedNs} ${path}\0`
   })
-  const isOffered = stubs.some(({ withheldBytes }) => !withheldBytes)
+  const isOffered = stubs.some(hasContent)
   // An NFS client would remember for a minute that the file of requests does not exist.
   return [
     [stubListName, entries.join('')],

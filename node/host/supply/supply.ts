@@ -4,7 +4,7 @@
 // Invariant: a request selects only offered files of the task's own tree.
 
 import type { TrancheId } from '../../../protocol/base/ids.ts'
-import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { defersOffered } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { chunksOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { Observation } from '../../scheduler/driver.ts'
 import { joinChunks, loadTree } from '../../staging/stored-tree.ts'
@@ -107,7 +107,7 @@ export function openSupply(parts: HostParts): Supply {
 
 function sourceOf(parts: HostParts, id: TrancheId): Source | undefined {
   const work = workOf(parts, id)
-  const trees = work && checkOf(work.document)?.required && inputTreesOf(parts, work)
+  const trees = work && defersOffered(work.document) && inputTreesOf(parts, work)
   const tree = trees && (trees.later ?? trees.submitted)
   return tree && tree.peer ? { id, tree } : undefined
 }

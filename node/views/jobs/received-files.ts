@@ -5,12 +5,9 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes, parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { trancheIdsOf } from '../../../protocol/machine/home/archive/job-records.ts'
-import {
-  defersOffered,
-  positionsOf,
-  suppliedOf,
-} from '../../../protocol/machine/home/supplied-files.ts'
+import { positionsOf, suppliedOf } from '../../../protocol/machine/home/supplied-files.ts'
 import type { SuppliedFiles } from '../../../protocol/machine/model/home-records.ts'
+import { defersOffered } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { inputClassesOf } from '../../home/input-classes.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'

@@ -3,17 +3,10 @@
 import { fromBase64, toBase64 } from '../../base/crypto.ts'
 import type { JobId, SiteName } from '../../base/ids.ts'
 import { rangesSize, subtractRanges } from '../../base/ranges.ts'
-import { checkOf } from '../../rules/jobs/data/lookups.ts'
-import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HomeContract, SuppliedFiles } from '../model/home-records.ts'
 import { answer, type Turn } from '../model/turn.ts'
 import { trancheIdsOf } from './archive/job-records.ts'
-
-/** The host of any other job fetches the offered files with the named ones. */
-export function defersOffered(document: JobDocument): boolean {
-  return checkOf(document)?.required === true
-}
 
 /** The report of a start may be delayed, so the right to run a task suffices. */
 export function mayRunTasks(view: Pick<Turn['view'], 'get'>, contract: HomeContract): boolean {

@@ -31,16 +31,14 @@ export function ownersResults(
   const parsed = parseOutputPatterns(document.outputs)
   const patterns = parsed.ok ? parsed.value : []
   const { files, directories, links = [] } = inputs ? withoutUnchanged(tree, inputs) : tree
-  // [SUPPLY-1] The entry of a private input is empty.
-  const paths = [...files.filter(({ withheldBytes }) => !withheldBytes), ...links]
+  const returned = files.filter(hasContent)
+  const paths = [...returned, ...links]
     .map(({ path }) => path)
     .filter((path) => !isDataPath(path) && !isGeneratedInput(path))
   const matched = matchOutputs(patterns, { files: paths, directories })
   const outputs = new Set(matched.files)
   return {
-    files: files
-      .filter(hasContent)
-      .filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
+    files: returned.filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
     directories: matched.directories,
     links: links.filter(({ path }) => outputs.has(path)),
     ...(tree.directoryModes && { directoryModes: tree.directoryModes }),

@@ -159,6 +159,11 @@ export function checkOf({
   return Object.fromEntries(checkOptions.map((one) => [one, check.includes(one)])) as Check
 }
 
+/** [SUPPLY-6] The host of any other job fetches the offered files with the named ones. */
+export function defersOffered(document: Pick<JobDocument, 'check' | 'seen_at'>): boolean {
+  return checkOf(document)?.required === true
+}
+
 /** Returns the field of a job that requests this check. */
 export function checkField(check: Partial<Check>): Required<Pick<JobDocument, 'check'>> {
   return { check: checkOptions.filter((one) => check[one]) }
