@@ -73,6 +73,20 @@ export type ChunkLocation =
   | { readonly kind: 'file'; readonly path: string; readonly start: number; readonly bytes: number }
   | { readonly kind: 'memory'; readonly content: Uint8Array }
 
+/** Describes bytes that no file has, and adds the locations of their chunks. */
+export function inMemory(
+  whole: Uint8Array,
+  chunks: Map<Hash, ChunkLocation>,
+): Pick<ManifestFile, 'sizeBytes' | 'chunks'> {
+  const hashes: Hash[] = []
+  for (let at = 0; at < whole.length; at += limits.chunkBytes) {
+    const content = whole.subarray(at, at + limits.chunkBytes)
+    hashes.push(sha256Hex(content))
+    chunks.set(hashes.at(-1)!, { kind: 'memory', content })
+  }
+  return { sizeBytes: whole.length, chunks: hashes }
+}
+
 interface FoundFile {
   readonly source: string
   readonly path: string

@@ -2,9 +2,7 @@
 // image below `.gridnode-data/` [DATA-2].
 
 import { resolve } from 'node:path'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import { dataListPath, localImagePath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
@@ -14,6 +12,7 @@ import { ownUmask } from '../../base/file-modes.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import {
   findInputs,
+  inMemory,
   hashInputs,
   packSnapshot,
   totalBytes,
@@ -68,8 +67,9 @@ async function findPublicInputs({ terminal }: Context, { local, options }: JobIn
   const [supplies, restricted] = [new Map<string, SupplyRule>(), new Set<string>()]
   const withholds: Withholds = (real, source, input) => {
     if (isPrivate(real)) return withheld.push(source) > 0
+    if (options.place === 'home' || !isInside(real, input)) return false
     const supply = supplies.getOrInsertComputed(input, () => supplyFor(terminal.cwd, input))
-    if (options.place === 'home' || !isInside(real, input) || !supply.privacyOf(real)) return false
+    if (!supply.privacyOf(real)) return false
     restricted.add(repositoryAbove(source) ?? source)
     return true
   }
@@ -141,13 +141,7 @@ export async function packWithData(
   line: LiveLine,
 ): Promise<InputTree> {
   const { listBytes, key } = summarizeData(data, manifest)
-  const listChunks: Hash[] = []
-  for (let at = 0; at < listBytes.length; at += limits.chunkBytes) {
-    const content = listBytes.subarray(at, at + limits.chunkBytes)
-    listChunks.push(sha256Hex(content))
-    chunks.set(listChunks.at(-1)!, { kind: 'memory', content })
-  }
-  const list = { path: dataListPath, sizeBytes: listBytes.length, chunks: listChunks }
+  const list = { path: dataListPath, ...inMemory(listBytes, chunks) }
   const images = (data.localImage ? [data.localImage] : []).map(({ source, sizeBytes }) => ({
     source,
     path: localImagePath,

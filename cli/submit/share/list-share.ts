@@ -4,7 +4,6 @@
 import { lstatSync, readFileSync, type BigIntStats } from 'node:fs'
 import { dirname } from 'node:path'
 import { inParallel } from '../../../node/system/parallel.ts'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { listingOrderName } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -19,7 +18,7 @@ import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manife
 import { absolutePathOf, ancestorsOf, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
 import { liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { ChunkLocation } from '../inputs.ts'
+import { inMemory, type ChunkLocation } from '../inputs.ts'
 import { attempt, withDirectoriesAbove } from '../local-paths.ts'
 import { isGitSettings, withoutCredentials } from '../secrets/git-settings.ts'
 import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
@@ -138,19 +137,6 @@ export async function listShare(
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }
-}
-
-function inMemory(
-  whole: Buffer,
-  chunks: Map<Hash, ChunkLocation>,
-): Pick<ManifestFile, 'sizeBytes' | 'chunks'> {
-  const hashes: Hash[] = []
-  for (let at = 0; at < whole.length; at += limits.chunkBytes) {
-    const content = whole.subarray(at, at + limits.chunkBytes)
-    hashes.push(sha256Hex(content))
-    chunks.set(hashes.at(-1)!, { kind: 'memory', content })
-  }
-  return { sizeBytes: whole.length, chunks: hashes }
 }
 
 /** The owners are numbered, because a host needs only to tell them apart. */
