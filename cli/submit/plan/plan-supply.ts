@@ -106,9 +106,9 @@ function isPrivateOrAbsent({ supply }: Draft, path: string): boolean {
 
 /** Nothing would notice that a job without a record lacks a file, so its owner must choose them. */
 export function undeclaredObstacle(draft: Draft): Obstacle | undefined {
-  const { supply, sends, top, rules, hasDeclaredInputs, isListedOnly } = draft
+  const { supply, sends, top, rules, hasDeclaredInputs } = draft
   if (sends !== 'directory' || supply?.hasRecord !== false || top === rules.home) return undefined
-  if (hasDeclaredInputs || isListedOnly || supply.isNamed(top)) return undefined
+  if (hasDeclaredInputs || supply.isNamed(top)) return undefined
   return {
     text: 'it is not checked, and does not say which files of its directory it needs',
     advice: "list them with '#GRID --in', or send all but the private ones with '#GRID --share .'",

@@ -328,7 +328,7 @@ function unsuitable(
         missing === 'seen_at'
           ? 'use gridnode submit with --in or --no-share, or ask the site to enable bubblewrap or Apptainer'
           : missing === 'roots'
-            ? "ask a site to enable bubblewrap or Apptainer, or send only the job's directory with --no-share and GRIDNODE_BATCH_CHECK=off"
+            ? "ask a site to enable bubblewrap or Apptainer, or send only the job's directory with --no-share and GRIDNODE_SHARE=. GRIDNODE_BATCH_CHECK=off"
             : missing === 'image'
               ? 'ask a site to enable data.images, or run the job without --image'
               : data && (missing === undefined || missing === 'data')

@@ -310,8 +310,11 @@ t('[SUPPLY-1] a job without a record gets only what it names or declares', async
   })
   bench.rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
   const none = { offered: [], withheld: [] }
-  const refused = await bench.call('sbatch', '--wrap', 'tool a in >out/new')
-  assert.equal([refused.code, refused.err.includes("'#GRID --share .'")], [1, true])
+  for (const option of ['', '#GRID --no-share']) {
+    writeFileSync(bench.absolute('@/job.sh'), `#!/bin/sh\n${option}\ntool a in >out/new\n`)
+    const refused = await bench.call('sbatch', '@/job.sh')
+    assert.equal([refused.code, refused.err.includes("'#GRID --share .'")], [1, true], refused.err)
+  }
   const { classes } = await submitWith(bench, '#GRID --in a\ntool in >out/new')
   assert.equal(classes, { named: ['~/data/linked', ...inJob('a in/1')], ...none })
   const git = await submitWith(bench, '#GRID --in a\ngit status')
