@@ -3,6 +3,7 @@
 // no private file [SUPPLY-8], so these are copied to the user's state directory.
 
 import {
+  accessSync,
   constants,
   copyFileSync,
   mkdirSync,
@@ -101,8 +102,8 @@ function withBackups(
     if (!file || !isWithheld(one.before) || bytes + file.sizeBytes! > backupBytesMax) return one
     const backup = join(directory, `${job}-${one.task}-${sha256Hex(one.path).slice(0, 32)}`)
     // A plain run would also delete a file that its user cannot read.
-    if (!attempt(() => (copyFileSync(one.location, backup, constants.COPYFILE_FICLONE), true)))
-      return one
+    if (!attempt(() => (accessSync(one.location, constants.R_OK), true))) return one
+    copyFileSync(one.location, backup, constants.COPYFILE_FICLONE)
     bytes += file.sizeBytes!
     return { ...one, before: { kind: 'file', file: { ...file, backup } } }
   })

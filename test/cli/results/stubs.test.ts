@@ -62,6 +62,17 @@ for (const [script, expected] of [
   })
 }
 
+t('[SUPPLY-8] a private file stays if its copy cannot be written', async (ctx) => {
+  const rig = await afterTask(ctx, 'rm notes')
+  await rig.merge()
+  await rig.restore()
+  const copy = sh(rig.base, 'find . -path "*/undo-files/*"').trim()
+  const next = await afterTask(ctx, 'rm notes')
+  sh(next.base, `mkdir -p ${copy}`)
+  await assert.rejects(next.merge(), /EISDIR/)
+  assert.equal(next.notes(), 'secret\n')
+})
+
 t('[SUPPLY-8] a private file that is too large to copy cannot be restored', async (ctx) => {
   const rig = await afterTask(ctx, 'rm notes', 65 * 2 ** 20)
   await rig.merge()
