@@ -5,6 +5,7 @@ import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { isInside, systemDirectoryNames } from '../../../protocol/rules/jobs/roots.ts'
 import { clock } from '../../system/clock.ts'
+import { codeOf } from '../../system/failure.ts'
 import { resolved } from './mount-aliases.ts'
 
 export interface ViewOptions {
@@ -112,8 +113,9 @@ function privateBelow(path: string): string[] {
     }
     const isOwn = status.uid === process.getuid?.() || process.getgroups?.().includes(status.gid)
     return isOwn ? [path] : []
-  } catch {
-    // The entry has been removed, or the daemon cannot list it either.
-    return []
+  } catch (error) {
+    // The entry has been removed, or the daemon cannot list it either. Any other error could hide a secret.
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(codeOf(error))) return []
+    throw error
   }
 }
