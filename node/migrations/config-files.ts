@@ -26,8 +26,9 @@ export const configKeyNames: ConfigStep = (site) => {
   const defaults = readInitDefaults(site.directory)
   if (!defaults && !existsSync(files.include)) protect(site, main)
   for (const source of [...readSources(files), ...(defaults ? [defaults] : [])]) {
-    if (!source.renamed || stored(site, source)) continue
-    for (const advice of renamingAdvice(source)) site.report(advice)
+    const warnings = renamingAdvice(source)
+    if (warnings.length === 0 || stored(site, source)) continue
+    for (const warning of warnings) site.report(warning)
   }
 }
 

@@ -68,12 +68,15 @@ interface Converted {
   readonly text: string
   /** The changes, such as `line 7: gets to allocation`. Absent if there is none. */
   readonly renamed?: readonly string[]
+  /** The lines with keys that have no effect. Absent if there is none. */
+  readonly removed?: readonly string[]
 }
 
 interface Edit {
   readonly range: AST.Range
   readonly text: string
   readonly note: string
+  readonly kind?: 'removed'
 }
 
 /**
@@ -86,20 +89,23 @@ export function withCurrentNames(file: string, text: string): Converted {
   const edits = statements.flatMap((one) =>
     dropped.has(one) ? commentOut(one) : (removal(text, one) ?? renamings(one)),
   )
-  if (edits.length === 0) return { file, text }
+  const { renamed, removed } = Object.groupBy(edits, ({ kind }) => kind ?? 'renamed')
   return {
     file,
     text: edits.reduceRight((edited, edit) => spliced(edited, edit.range, edit.text), text),
-    renamed: edits.map(({ note }) => note),
+    ...(renamed && { renamed: renamed.map(({ note }) => note) }),
+    ...(removed && { removed: removed.map(({ note }) => note) }),
   }
 }
 
-/** Returns a warning if a file has former names. */
-export function renamingAdvice({ file, renamed }: Converted): string[] {
-  if (!renamed) return []
+/** Returns the warnings about the former names and the removed keys of a file. */
+export function renamingAdvice({ file, renamed, removed = [] }: Converted): string[] {
+  const ignored = removed.map((note) => `${file}, ${note}`)
+  if (!renamed) return ignored
   const more = renamed.length > 20 ? `; and ${renamed.length - 20} more` : ''
   return [
     `${file} uses former names, which still apply; change ${renamed.slice(0, 20).join('; ')}${more}`,
+    ...ignored,
   ]
 }
 
@@ -140,16 +146,16 @@ function removal(text: string, { path, node }: Statement): Edit | undefined {
   const name = path.join('.')
   if (node.type === 'TOMLTable' || !Object.hasOwn(removedKeys, name)) return undefined
   const { range, loc, parent } = node
-  const note = `line ${loc.start.line}: ${name} to nothing (${removedKeys[name]})`
+  const note = `line ${loc.start.line}: ${name} is ignored; ${removedKeys[name]}`
   if (parent.type !== 'TOMLInlineTable') {
-    return { range, text: text.slice(...range).replaceAll(/^/gm, '# '), note }
+    return { range, text: text.slice(...range).replaceAll(/^/gm, '# '), note, kind: 'removed' }
   }
   // A comma goes with it.
   const at = parent.body.indexOf(node)
   const [before, after] = [parent.body[at - 1]?.range[1], parent.body[at + 1]?.range[0]]
   const removed: AST.Range =
     after === undefined ? [before ?? range[0], range[1]] : [range[0], after]
-  return { range: removed, text: '', note }
+  return { range: removed, text: '', note, kind: 'removed' }
 }
 
 /** Returns the empty sections that the file also has under their other name. @throws Problem */

@@ -19,6 +19,7 @@ export interface ConfigSource {
   readonly text: string
   /** The edits of a migration that `text` has and the file lacks. */
   readonly renamed?: readonly string[]
+  readonly removed?: readonly string[]
 }
 
 export interface ConfigFiles {

@@ -5,7 +5,11 @@ import { dirname, join, relative } from 'node:path'
 import { loadConfig, parseConfig, type Config } from '../../../node/config/config.ts'
 import { configText } from '../../../node/config/text.ts'
 import { configKeyNames } from '../../../node/migrations/config-files.ts'
-import { formerKeys, withCurrentNames } from '../../../node/migrations/config-keys.ts'
+import {
+  formerKeys,
+  renamingAdvice,
+  withCurrentNames,
+} from '../../../node/migrations/config-keys.ts'
 import { downgradedConfig } from '../../../node/migrations/downgraded-config.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -251,8 +255,11 @@ t('a removed key is dropped in every form, with a warning', () => {
     ['scheduler = {sandbox_view = "all"}', 'scheduler = {}'],
   ] as const
   for (const [old, now] of forms) {
-    const { text, renamed } = withCurrentNames('f', old)
-    assert.equal(text, now)
-    assert.match(renamed!.join(), /sandbox_view.*sandbox_paths/)
+    const converted = withCurrentNames('f', old)
+    assert.equal(converted.text, now)
+    assert.match(
+      renamingAdvice(converted).join(),
+      /^f, line \d: scheduler.sandbox_view is ignored; .*sandbox_paths$/,
+    )
   }
 })
