@@ -54,6 +54,7 @@ import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
 import { defaultOptions } from '../defaults.ts'
 import { readBatchScript, streamsOf, type BatchScript } from '../script.ts'
+import { siteNames } from '../site-names.ts'
 import { variableOptions } from '../variables.ts'
 import { hasOwnOptions, readNative, type NativeReading } from './native-job.ts'
 import {
@@ -306,13 +307,9 @@ async function submitRead(
 
 /** A name that is no site is one of the scheduler's own clusters. */
 async function namesSites(context: Context, clusters: string): Promise<boolean> {
-  const client = context.client()
-  const [{ federationName }, offers] = await Promise.all([
-    client.call('GET /v1/info'),
-    client.call('GET /v1/offers'),
-  ])
-  const known = ['all', 'gridnode', federationName.toLowerCase(), ...offers.map(({ site }) => site)]
-  return clusters.split(',').some((name) => known.includes(name.toLowerCase()))
+  const { info, known } = await siteNames(context)
+  const names = ['all', 'gridnode', info.federationName.toLowerCase(), ...known]
+  return clusters.split(',').some((name) => names.includes(name.toLowerCase()))
 }
 
 /** Describes the job for `status` and for the accounting. Returns undefined for too large an array. */

@@ -10,6 +10,7 @@ import {
   runRealCommand,
 } from '../../base/real-command.ts'
 import type { Sink } from '../../base/terminal.ts'
+import { siteNames } from '../../batch/site-names.ts'
 import type { Parsed } from '../batch/getopt.ts'
 import type { Flavor } from '../batch/version-help.ts'
 
@@ -107,8 +108,7 @@ export async function namesFederation(
   const names = values.flatMap((value) => value.toLowerCase().split(/[,@\s]/))
   if (names.includes(federationName)) return true
   if (names.length === 0) return false
-  const offers = await context.client().call('GET /v1/offers')
-  return offers.some(({ site }) => names.includes(site))
+  return (await siteNames(context)).known.some((site) => names.includes(site))
 }
 
 /** Routes a query about the cluster to the scheduler, unless `places` name the federation. */

@@ -4,9 +4,9 @@
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../base/command.ts'
-import { hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import type { Line } from '../../batch/rows.ts'
+import { siteNames } from '../../batch/site-names.ts'
 
 export const federationCluster = 'gridnode'
 
@@ -25,14 +25,7 @@ export async function sitesOfClusters(
 ): Promise<readonly SiteName[] | undefined> {
   // Workflow managers poll with `all`.
   if (list === undefined || list === 'all') return undefined
-  const client = context.client()
-  const info = await client.call('GET /v1/info')
-  const members = await client.call('GET /v1/peers').catch((error: unknown) => {
-    // A token can list only the offers.
-    if (!hasCode(error, 'not_allowed')) throw error
-    return client.call('GET /v1/offers')
-  })
-  const known = [info.site, ...members.map(({ site }) => site)]
+  const { info, known } = await siteNames(context)
   const names = [
     ...new Set(
       list

@@ -170,7 +170,8 @@ function commandAt(ctx: Context, place: ReturnType<typeof placeOf>, scheduler: s
   const responses: Record<string, unknown> = {
     'POST /v1/preflight/share': { ...copies, scheduler, account: 'gridjob', inPlace: true },
     'POST /v1/preflight': { budget: '1', notes: [] },
-    'GET /v1/info': { site: 'a.example' },
+    'GET /v1/info': { site: 'a.example', federationName: 'fed' },
+    'GET /v1/peers': [{ site: 'b.example' }, { site: 'down.example' }],
     'GET /v1/offers': [{ site: 'a.example' }, { site: 'b.example' }],
   }
   return {
@@ -206,6 +207,15 @@ export function queued(ctx: Context, dialect: 'slurm' | 'pbs' | 'grid_engine', j
     if (stay) throw staying(stay.cause, stay.text)
     return plan
   })
+}
+
+/** Returns whether Slurm's own sbatch gets a job. */
+export async function goesToSlurm(ctx: Context, job: Job): Promise<boolean> {
+  const place = placeOf(ctx, job)
+  writeFileSync(join(place.bin, 'sbatch'), '', { mode: 0o755 })
+  const context = commandAt(ctx, place, 'slurm')
+  using reading = await readNative(context, 'slurm', ['job.sh'])
+  return isScheduled((await previewNative(context, 'slurm', reading))!.handling)
 }
 
 /** Registers a job from Slurm's record, as the agent of a proxy does. */

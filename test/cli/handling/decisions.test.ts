@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { assert, suite } from '../../harness.ts'
 import {
   forwarded,
+  goesToSlurm,
   jobs,
   predicted,
   queued,
@@ -51,6 +52,11 @@ t('[NATIVE-4] a job stays if it names a reservation, in any spelling', async (ct
     /reservation at/.test(await queued(ctx, 'slurm', { lines }))
   assert.equal(await stays('#SBATCH --reserv class'), true)
   assert.equal(await stays('#SBATCH --reservation='), false)
+})
+
+t('--clusters names a site also while it has no offer', async (ctx) => {
+  assert.equal(await goesToSlurm(ctx, { lines: '#SBATCH -M down.example' }), false)
+  assert.equal(await goesToSlurm(ctx, { lines: '#SBATCH -M other' }), true)
 })
 
 t(

@@ -60,6 +60,7 @@ async function cluster(
   const node = await fixtureNode(ctx, {
     'GET /v1/info': { json: { site: 'a.example', federationName: 'fed', scheduler } },
     'GET /v1/offers': { json: [] },
+    'GET /v1/peers': { json: [{ site: 'down.example' }] },
     'GET /v1/batch': ({ query }) => ({
       json: jobs.filter(
         ({ number }) => !query['jobs'] || query['numbers']?.split(',').includes(String(number)),
@@ -117,6 +118,12 @@ t('squeue hides placeholders, also within a pending range', async (ctx) => {
   assert.equal((await run('squeue -t PD -o "%i %t"')).out, pending)
   assert.equal((await run('squeue -j 5')).real, ['squeue -j 5'])
   assert.equal((await run('squeue -j 6')).real, [])
+})
+
+t('a query about a site that has no offer does not go to the scheduler', async (ctx) => {
+  const run = await cluster(ctx, 'slurm')
+  assert.equal((await run('sinfo -M down.example')).real, [])
+  assert.equal((await run('sinfo -M other')).real, ['sinfo -M other'])
 })
 
 t('the JSON of squeue keeps its large numbers', async (ctx) => {

@@ -51,6 +51,7 @@ export async function openServerRig(ctx: Context) {
   const responses = {
     'GET /v1/info': { site: 'a.example', federationName: 'fed', scheduler: 'slurm' },
     'GET /v1/offers': [],
+    'GET /v1/peers': [],
     'GET /v1/batch': [],
     'POST /v1/preflight/share': policy,
     'POST /v1/preflight': { budget: '1', notes: [] },
