@@ -69,7 +69,9 @@ together(
   '[FILE-3] Slurm replaces the large output of a rank, and git clones large objects',
   async () => {
     const [user, cwd] = [campus.site('embedded').user(owner), 'untraced']
-    const script = 'srun -i in.%t -o rank.%t cat; git clone -q repo c; ls c; rm -rf c'
+    // slurmstepd 24.11 crashes if it reads the end of srun's input while the ranks read files.
+    const step = 'p=$(mktemp -u); mkfifo $p; srun -i in.%t -o rank.%t cat <>$p; rm $p'
+    const script = `${step}; git clone -q repo c; ls c; rm -rf c`
     user.write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o out\n${script}\n`)
     await user.run(
       `seq 9999999 | head -c 17M >rank.0; echo new >in.0; git init -q repo; cd repo; seq 999999 >f; git add f
