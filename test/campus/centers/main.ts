@@ -3,6 +3,7 @@
 
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
+import { receivedBytes } from '../../outside/campus/compared.ts'
 import { apptainerPrefix } from '../../real/data/apptainer.ts'
 import { installedNames } from '../installed-schedulers.ts'
 import { withContext, writeCommands } from '../manual-use.ts'
@@ -78,7 +79,11 @@ else {
     print(`${variant}: ${jobs.length} jobs from ${home.name} to ${host.name}\n\n`)
     const columns = new Map<Way, Verdicts>()
     for (const way of selectedWays) {
+      const earlier = await receivedBytes(campus, host.id)
       columns.set(way, await trial.run(way, jobs))
+      print(
+        `${way}: the host received ${(await receivedBytes(campus, host.id)) - earlier} bytes\n\n`,
+      )
       for (const [name, { outcome, diagnosis }] of columns.get(way)!) {
         if (outcome === 'wrong') process.exitCode = 1
         if (outcome === 'wrong' || values.verbose)
