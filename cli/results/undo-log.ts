@@ -75,7 +75,10 @@ export function openUndoLog(
       if (paths.filter((path) => all.delete(path)).length > 0) store()
     },
     counts() {
-      const files = [...all.values()].filter(({ before }) => before.kind !== 'directory')
+      const files = [...all.values()].filter(
+        ({ before }) =>
+          before.kind !== 'directory' && (!isWithheld(before) || fileOf(before)!.backup),
+      )
       const deleted = files.filter(({ after }) => !after).length
       return { deleted, replaced: files.length - deleted }
     },

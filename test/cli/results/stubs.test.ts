@@ -75,7 +75,7 @@ t('[SUPPLY-8] a private file stays if its copy cannot be written', async (ctx) =
 
 t('[SUPPLY-8] a private file that is too large to copy cannot be restored', async (ctx) => {
   const rig = await afterTask(ctx, 'rm notes', 65 * 2 ** 20)
-  await rig.merge()
+  assert.equal((await rig.merge()).deleted, 0)
   const [{ outcome, error = '' } = {}] = await rig.restore()
   assert.equal([outcome, rig.notes()], ['failed', 'gone\n'])
   assert.match(error, 'no copy of it was kept')
