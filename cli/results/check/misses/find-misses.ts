@@ -288,6 +288,9 @@ export function isSupplied({ kind, path }: Miss, root: string, { files }: TreeLi
   )
 }
 
+/** ETIMEDOUT on Linux. Either site, or the line between them, can cause it. */
+export const timedOut = 110
+
 /** Sites run Linux, and a user's own machine may not. */
 function errorName(number: number): string {
   const known = process.platform === 'linux' ? Object.entries(constants.errno) : []
@@ -299,6 +302,7 @@ function eventText({ kind, path }: Miss, shown: (path: string) => string): strin
     return `made the system call ${printable(path.slice(1))}, whose effect cannot be checked`
   if (kind === 'blocked') return blockedText(printable(path.slice(1)))
   const [number, rest] = numberedParts(path)
+  if (kind === 'faulted' && number === timedOut) return `waited too long for ${shown(rest)}`
   if (kind === 'faulted')
     return `could not use ${shown(rest)} because of the host (${errorName(number)})`
   const signal = signalOf(128 + number) ?? `signal ${number}`

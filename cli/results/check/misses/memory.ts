@@ -7,7 +7,7 @@ import { numberedParts, type Lookup } from '../../../../protocol/rules/jobs/data
 import { absolutePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../../base/command.ts'
 import { openTable } from '../../../base/state-table.ts'
-import { faultKinds, type Miss, type SentJob } from './find-misses.ts'
+import { faultKinds, timedOut, type Miss, type SentJob } from './find-misses.ts'
 
 interface Remembered {
   readonly epochMs: number
@@ -24,8 +24,6 @@ export const rememberedMsMax = 7 * dayMs
 export const scriptsMax = 2_000
 const missesMax = 32
 const openedMax = 2_000
-/** ETIMEDOUT, as Linux numbers it. */
-const timedOut = 110
 
 export function scriptKey(job: { readonly directory: string; readonly script: string }): string {
   return sha256Hex(`${job.directory}\0${job.script}`).slice(0, 32)
