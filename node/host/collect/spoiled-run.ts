@@ -26,11 +26,13 @@ export function spoiledRun(
   const peer = peerIn(record, by === 'network' ? 'blocked' : 'connected')
   if (!by) return peer
   const owner = { home: tranche.home, user: document.user }
+  // A miss is charged.
+  const mayBeFree = !!stops && by !== 'file'
   return {
     ...peer,
     spoiled: {
       by,
-      isFree: !!stops && !!waivers?.grant(owner, Math.max(run.core_s, run.gib_s / gibPerCore)),
+      isFree: mayBeFree && !!waivers?.grant(owner, Math.max(run.core_s, run.gib_s / gibPerCore)),
     },
   }
 }
@@ -49,5 +51,6 @@ export function spoilerOf(record: Buffer, limitMs: number): Spoiler | undefined 
   // A run that has connected on another node has had its effect.
   if (record.includes('\nblocked /') && !record.includes('\nconnected /')) return 'network'
   const costMs = Number(/\ncost \/(\d+)\n$/.exec(record.subarray(-64).toString())?.[1] ?? 0)
-  return record.includes('\ntraced /') || costMs >= notableCostMs(limitMs) ? 'recorder' : undefined
+  if (record.includes('\ntraced /') || costMs >= notableCostMs(limitMs)) return 'recorder'
+  return record.includes('\nwithheld /') ? 'file' : undefined
 }

@@ -86,7 +86,10 @@ export function onChecked(turn: Turn, job: JobId, checked: Checked): void {
   const task = endCheck(turn, job, checked)
   if (!task) return revokeSuccess(turn, job, checked)
   const [verdict, { fails }] = [verdictFor(turn, task), checked]
-  if (fails && verdict.kind === 'done' && task.miss === undefined) {
+  // The owner can name the file that has stopped the task.
+  const isOwnersVerdict =
+    verdict.kind === 'done' || (verdict.kind === 'failed' && task.report?.spoiled === 'file')
+  if (fails && isOwnersVerdict && task.miss === undefined) {
     const detail = missText(task.host, fails.detail)
     conclude(turn, task, { kind: 'failed', reason: fails.reason, detail })
   } else if (verdict.kind !== 'again') decide(turn, task, verdict)

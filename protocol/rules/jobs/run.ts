@@ -107,7 +107,7 @@ export const sentReportShape = openRecord({
   node: optional(nodeShape),
   /** [FAIL-10] 1: the task was lost or refused, because its command could not be started. */
   setup_failed: optional(integer({ min: 0, max: 1 })),
-  /** [HOST-6] Why the run does not count: `recorder`, `space` or `network`. Any other value also voids it. */
+  /** [HOST-6] Why the run does not count: `recorder`, `space`, `network` or `file`. Any other value also voids it. */
   spoiled: optional(text({ bytesMax: 32 })),
   /** [OUTSIDE-3] The outside peer before which the task was stopped, if it is spoiled by `network`, or else the first that it has reached. */
   peer: optional(text({ bytesMax: peerBytesMax, pattern: /^[ -~]+$/ })),

@@ -67,12 +67,15 @@ t('[SUPPLY-3] a job that opens a private file is stopped, and told how to send i
   const { here, atHost } = placeWith('two', ['diary'])
   chmodSync(join(here.directory, 'diary'), 0o600)
   const script = `head -qn1 ${computed('diary')} >copy || true`
-  const [task] = (await copiedBack(sbatch(here, '-o', 'out', '--wrap', script))).taskRows
-  assert.equal(
-    [task!.state, existsSync(join(here.directory, 'copy')), atHost()],
-    ['failed', false, []],
-  )
-  assert.match(read(here, 'out'), /needed \S+\/diary.*#GRID --share/)
+  for (const requeue of ['--no-requeue', '--requeue']) {
+    const id = sbatch(here, requeue, '-o', `out${requeue}`, '--wrap', `${script} # ${requeue}`)
+    const [task] = (await copiedBack(id)).taskRows
+    assert.equal(
+      [task!.reason, task!.exitCode, existsSync(join(here.directory, 'copy')), atHost()],
+      ['invalid_run', 79, false, []],
+    )
+    assert.match(read(here, `out${requeue}`), /needed \S+\/diary.*#GRID --share/)
+  }
 })
 
 t('[SUPPLY-1] a layer has no history, unless the job shares it', async () => {

@@ -430,6 +430,7 @@ function endOfTree(
       (draw === 100 || draw === 101) && {
         spoiled: { by: draw === 100 ? 'space' : 'recorder', isFree: true },
       }),
+    ...(hasExited && draw === 102 && { spoiled: { by: 'file', isFree: false } }),
     // [OUTSIDE-3] The task was stopped before this peer, or has reached it.
     ...(hasExited && draw === 103 && { spoiled: { by: 'network', isFree: true } }),
     ...(hasExited && draw >= 103 && draw < 112 && { peer: '10.9.0.2:80' }),

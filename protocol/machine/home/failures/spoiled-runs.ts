@@ -12,8 +12,9 @@ import { updateWaiting } from '../waiting.ts'
 import { mayRunInPlace, missText, repeatsForMiss } from './file-check.ts'
 import { discardRun } from './kept-runs.ts'
 
-/** [OUTSIDE-1] Returns why a task was stopped before a connection, as a clause. */
+/** Returns why a task was stopped before a connection [OUTSIDE-1] or a file [SUPPLY-3], as a clause. */
 export function blockedBy({ report }: HomeTask): string | undefined {
+  if (report?.spoiled === 'file') return spoiledTexts.file
   return report?.spoiled === 'network' ? blockedText(report.peer ?? 'its peer') : undefined
 }
 

@@ -4,6 +4,7 @@ export const spoiledTexts = {
   recorder: 'was obstructed by the recorder of its file accesses',
   space: 'ran out of disk space or quota',
   network: 'was stopped before it used the network',
+  file: 'was stopped before it read a private file',
 } as const
 
 export type Spoiler = keyof typeof spoiledTexts
