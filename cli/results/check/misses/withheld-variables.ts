@@ -144,7 +144,7 @@ function addedNames({ row, task }: Run, { added }: Withheld): readonly string[] 
 function exactMentionsOf({ terminal }: Context, path: string, names: readonly string[]) {
   if (names.length === 0) return []
   if (!isSystemProgram(path)) return mentionedInFile(path, names, { isExact: true })
-  return mentionedInSystem(terminal, path, names, { isStrict: true })
+  return mentionedInSystem(terminal, path, names, { isStrict: true, isExact: true })
 }
 
 function isSystemProgram(path: string): boolean {

@@ -58,13 +58,14 @@ export function mentionedInLayer(terminal: Terminal, layer: ListedLayer, names: 
  *
  * @param isStrict for a verdict. Such a directory has every common word, so it counts only for names
  *   with an underscore.
+ * @param isExact the case counts in the sources of such a directory
  * @throws if one of these files cannot be searched
  */
 export function mentionedInSystem(
   terminal: Terminal,
   path: string,
   names: readonly string[],
-  { isStrict = false } = {},
+  { isStrict = false, isExact = false } = {},
 ): string[] {
   const { real } = resolveLinks(path)
   const isRuntime = (directory: string): boolean =>
@@ -76,7 +77,9 @@ export function mentionedInSystem(
   const sought = isStrict ? names.filter((name) => name.includes('_')) : names
   const found = [
     ...[...withLibraries([real])].flatMap((one) => mentionedInFile(one, names)),
-    ...directories.flatMap((one) => mentionedInInstallation(terminal, runtimeAt(one), sought)),
+    ...directories.flatMap((one) =>
+      mentionedInInstallation(terminal, runtimeAt(one), sought, isExact),
+    ),
   ]
   return [...new Set(found)]
 }
@@ -116,18 +119,20 @@ function mentionedInInstallation(
   terminal: Terminal,
   software: Installation,
   names: readonly string[],
+  isExact = false,
 ) {
   const { path } = software
+  const key = `${isExact ? 'exact mentions' : 'mentions'} ${path}`
   const version = `${searchVersion} ${software.version}`
-  const stored = readCacheFile<Answers>(terminal, `mentions ${path}`)
+  const stored = readCacheFile<Answers>(terminal, key)
   const answers = new Map(stored?.version === version ? stored.isMentioned : [])
   const open = names.filter((name) => !answers.has(name))
   if (open.length > 0) {
     const { texts, unsearched } = indexOf(terminal, { ...software, version })
     if (unsearched !== undefined) throw new RangeError(`${unsearched} is too large to search`)
-    const found = texts.flatMap((text) => mentionedIn(text, open))
+    const found = texts.flatMap((text) => mentionedIn(text, open, { isExact }))
     for (const name of open) answers.set(name, found.includes(name))
-    writeCacheFile(terminal, `mentions ${path}`, { version, isMentioned: [...answers] })
+    writeCacheFile(terminal, key, { version, isMentioned: [...answers] })
   }
   return names.filter((name) => answers.get(name))
 }
