@@ -75,9 +75,14 @@ rule measure:
     shell: "test -s {input}; du -sm --apparent-size . | cut -f1 >{output}"
 `
     const project = openProject(campus, { name: 'earlier', files: { Snakefile } }, 'embedded')
-    const size = await project.run(`mkdir results; truncate -s 1G results/{1..20}.bam
-    head -c 1M /dev/urandom >results/small.bam; ${snakemake} 2>run.log; cat results/size.txt`)
-    assert.ok(Number(size) < 10, size)
+    const earlier = await receivedBytes(campus, 'embedded')
+    const size = await project.run(`mkdir results
+    for name in {1..20} small; do head -c 1M /dev/urandom >results/$name.bam; done
+    truncate -s 1G results/{1..20}.bam; ${snakemake} 2>run.log; cat results/size.txt`)
+    // The step sees the sizes of the files that it has not received.
+    assert.ok(Number(size) > 20 * 1_024, size)
+    const received = (await receivedBytes(campus, 'embedded')) - earlier
+    assert.ok(received < 2 * 2 ** 20, `${received} bytes`)
     assert.equal(await project.run('ls results/*.bam | wc -l'), '21\n')
   },
 )
