@@ -30,7 +30,7 @@ import { failure, staying, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
-import { workerKeys } from '../secrets/worker-keys.ts'
+import { workerFiles } from '../secrets/worker-files.ts'
 import { addCoordination } from '../share/coordination.ts'
 import { requireHome } from '../share/no-export.ts'
 import { openPathRules } from '../share/path-rules.ts'
@@ -147,7 +147,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     terminal.env,
     scanRules,
   )
-  const declared = [...named, ...workerKeys(scanned)]
+  const declared = [...named, ...workerFiles(scanned)]
   const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
     ...scanned,

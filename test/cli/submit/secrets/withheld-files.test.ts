@@ -96,6 +96,19 @@ t("only a Parsl worker gets its run's keys, and no other credential", async (ctx
   assert.equal(await sent('other.py', '001'), [])
 })
 
+t('a worker of Toil gets the private directories of its job store', async (ctx) => {
+  const files = { 'files/shared/config.pickle': '', 'jobs/instance-a/job': '' }
+  const bench = await shareBench(ctx, { ...below('~/job/store', files), '~/job/own/a/notes': '' })
+  for (const path of ['~/job/store/jobs/instance-a', '~/job/own/a'])
+    execFileSync('chmod', ['go=', bench.absolute(path)])
+  const sent = async (program: string, store: string) =>
+    (await bench.wrap(`exec ${program} root file:${bench.absolute(store)} instance-a`)).files
+  const all = Object.keys(below('~/job/store', files))
+  assert.equal(await sent('_toil_worker', '~/job/store'), all)
+  assert.equal(await sent('_toil_worker', '~/job/own'), all.slice(0, 1))
+  assert.equal(await sent('other', '~/job/store'), all.slice(0, 1))
+})
+
 t('--in FILE sends a file with a token, and says so', async (ctx) => {
   const bench = await shareBench(ctx, { '~/job/d/a': token })
   const { files, err } = await bench.submit('submit', '--in', 'd', '--in', 'd/a', '--', 'true')

@@ -1,0 +1,33 @@
+// Finds the private files that a workflow manager creates for the workers of one run, and names in
+// their command. They are sent with those workers, and with no other job.
+
+import { lstatSync } from 'node:fs'
+import { basename, isAbsolute, join } from 'node:path'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import { attempt } from '../local-paths.ts'
+
+/** A worker reads the server's public key from the server's secret file. */
+const keyNames = ['client.key_secret', 'server.key_secret']
+
+export function workerFiles({ commands }: Scan): string[] {
+  return commands.flatMap(({ words: [program = '', ...args] }) => {
+    if (basename(program) === 'process_worker_pool.py') return parslKeys(args)
+    return basename(program) === '_toil_worker' ? toilStore(args) : []
+  })
+}
+
+function parslKeys(args: readonly string[]): string[] {
+  const directory = args.find((_, at) => args[at - 1] === '--cert_dir') ?? ''
+  return keyNames.map((name) => join(directory, name)).filter(isPlainFile)
+}
+
+/** Toil creates the directories of its job store with mkdtemp, which makes them private. */
+function toilStore([, locator = '']: readonly string[]): string[] {
+  const directory = locator.replace(/^file:/, '')
+  return isPlainFile(join(directory, 'files/shared/config.pickle')) ? [directory] : []
+}
+
+/** A symbolic link could lead to any other credential. */
+function isPlainFile(path: string): boolean {
+  return isAbsolute(path) && attempt(() => lstatSync(path).isFile()) === true
+}
