@@ -126,7 +126,7 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'missing ~/empty, created ~/empty',
     'imported ~/job, imported ~/part, listed ~/env/envs',
     'missing /usr/bin/env, opened /opt/bin/env',
-    'missing /usr/bin/nosuch, missing /proc/cpuinfo, missing /usr/lib',
+    'missing /usr/bin/nosuch, missing /proc/cpuinfo, missing /usr/lib, missing /var/lib/dbus/machine-id',
     'missing ~/.cache/pip/x, missing ~/env/.condarc, unwritable ~/env/.cache',
     'unwritable ~/data/new, written ~/data/new',
     'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',

@@ -15,7 +15,8 @@ import { installationAbove } from '../../../submit/software/installation-above.t
 import type { TaskView } from './task-view.ts'
 
 /** These describe one node and its processes, so their links must not be resolved here. */
-export const nodeFiles = /^\/(proc|sys|dev|boot|(var\/)?run|var\/(cache|lock|log|spool))(\/|$)/
+export const nodeFiles =
+  /^\/(proc|sys|dev|boot|(var\/)?run|var\/(cache|lock|log|spool|lib\/dbus))(\/|$)/
 
 const siteSoftware = /^\/(opt|app[sl]?|sw|soft(ware)?|spack|cvmfs|nix|gnu|snap|var)(\/|$)/
 
