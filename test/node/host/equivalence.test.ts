@@ -204,7 +204,7 @@ t('[HOST-6] the record tells the host what has spoiled a run', () => {
     [of('opened /traced /\ncost /9000\n'), of('traced /\n'), of('traced /\nexhausted /\n')],
     [undefined, 'recorder', 'space'],
   )
-  assert.equal(of('withheld /work/diary\n'), 'file')
+  assert.equal(of('withheld /job/diary\n'), 'file')
   assert.equal([of('cost /2999\n', 60_000), of('cost /3000\n', 60_000)], [undefined, 'recorder'])
 })
 
