@@ -190,3 +190,10 @@ t('[SUPPLY-4] after 16 files of one kind, a task gets those below their director
   assert.equal(request('data/a/named.csv'), [])
   assert.equal(parts.slice(0, 17).map(request).at(-1), parts.slice(16))
 })
+
+t('[SUPPLY-2] the wrapper of a launcher may read the list of stubs', async (ctx) => {
+  const task = await stage(ctx, 'test -s .gridnode/record-stubs && wc -c <.gridnode/record-stubs')
+  assert.equal(await serve(task), [])
+  const kinds = (await task.entries()).map(({ kind }) => kind)
+  assert.equal([task.child.exitCode, kinds.includes('incomplete')], [0, false])
+})

@@ -5,6 +5,8 @@
 // `.gridnode/record-stubs` has `SECONDS MODE SIZE NANOSECONDS PATH\0` for each. These fields become the
 // `stamp`, `mode`, `inode` and `modified_ns` of a fact. A private file has 0 seconds to wait for.
 static const char *stub_list, *stub_list_end;
+// The list has the sticky bit too, and the wrapper of a launcher reads it.
+static __u64 stub_list_inode;
 
 // Returns the task's own path for one of its tree. The buffer is reused.
 static const char *stub_path(const char *in_tree) {
@@ -41,6 +43,7 @@ static bool load_stubs(void) {
     read_stub(at, stub);
   }
   stub_list = text;
+  stub_list_inode = status.st_ino;
   stub_list_end = text + used;
   return true;
 }
@@ -53,7 +56,8 @@ static Fact *stub_of(const Target *target) {
   if (target->error || !has_stub_mode(&target->status)) return NULL;
   Fact *stub = find_fact(hash_of(STUB, as_seen(target->real)));
   // The task may have reached it through a path that the tracer cannot translate.
-  if (!stub && target->status.st_dev == own_status.st_dev) set_incomplete();
+  if (!stub && target->status.st_dev == own_status.st_dev && target->status.st_ino != stub_list_inode)
+    set_incomplete();
   return stub;
 }
 
