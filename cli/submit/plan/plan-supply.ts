@@ -5,9 +5,9 @@ import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { ownUmask } from '../../base/file-modes.ts'
-import { isOwn, resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
+import { isOwn, mayAccess, resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { usedPath, type UsedPath } from '../share/path-uses.ts'
-import { hasContent } from '../share/select-files.ts'
+import { hasContent, readableEntries } from '../share/select-files.ts'
 import type { Draft, Obstacle, PlanRequest } from '../share/share-draft.ts'
 import { repositoryAbove, type Supply } from '../share/supply.ts'
 
@@ -109,6 +109,7 @@ export function undeclaredObstacle(draft: Draft): Obstacle | undefined {
   const { supply, sends, top, rules, hasDeclaredInputs } = draft
   if (sends !== 'directory' || supply?.hasRecord !== false || top === rules.home) return undefined
   if (hasDeclaredInputs || supply.isNamed(top)) return undefined
+  if (mayAccess(top, 'read') && readableEntries(top, 1).length === 0) return undefined
   return {
     text: 'it is not checked, and does not say which files of its directory it needs',
     advice: "list them with '#GRID --in', or send all but the private ones with '#GRID --share .'",
