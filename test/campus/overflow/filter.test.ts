@@ -20,12 +20,13 @@ const failsElsewhere = '[ -z "$GRIDNODE_SITE" ] || exit 1'
 const spool = '/run/gridnode-overflow/users/$UID'
 const waits = 'trap "touch stop" USR1; until [ -e stop ]; do sleep 1 & wait || :; done'
 
-/** Returns the reply of the service. The agent uses the same file, and removes it after its own reply. */
+/** Returns the reply of the service. The agent uses the same file, so a request that it displaces is repeated. */
 const request = (id: string, change: string, user = 'ada') =>
   run(
     `mkdir -p ${spool}/changes; cd ${spool}/changes
-    while [[ -e ${id} ]]; do sleep 0.2; done; echo '${change}' >${id}
-    until [[ $(wc -l <${id}) == 2 ]]; do sleep 0.2; done; tail -n 1 ${id}; rm ${id}`,
+    until mapfile -t lines 2>/dev/null <${id} && [[ \${lines[0]} == '${change}' && -v lines[1] ]]; do
+      [[ -e ${id} ]] || echo '${change}' >${id}; sleep 0.2
+    done; echo "\${lines[1]}"; rm -f ${id}`,
     user,
   )
 
