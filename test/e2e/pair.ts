@@ -15,6 +15,8 @@ export interface Pair {
 }
 
 interface SitePlan {
+  /** It keeps the default choice of partners, instead of approving every member. */
+  readonly choosesPartners?: true
   readonly name: string
   /** The default is the current program. */
   readonly program?: string
@@ -57,7 +59,7 @@ export async function addSite(ctx: Context, folder: string, plan: SitePlan): Pro
     '--listen',
     listen,
     '--set=accounts.in_place=false',
-    '--set=credit.require_approval=false',
+    ...(plan.choosesPartners ? [] : ['--set=credit.require_approval=false']),
     ...options,
     ...(sponsor ? [] : ['--found', 'testers']),
     `${name}.example`,

@@ -28,6 +28,7 @@ async function openSites(
     addSite(ctx, folder, {
       name,
       program: release,
+      choosesPartners: true,
       options: [
         ...embedded,
         '--set=market.window=15s',
@@ -144,7 +145,12 @@ t('the upgrade keeps present partners, and approves no member that waits', async
     await sites.at(-1)!.start()
   }
   const [a, b, c] = sites as [Site, Site, Site]
-  const d = await addSite(ctx, old.folder, { name: 'd', options: embedded, sponsor: c })
+  const d = await addSite(ctx, old.folder, {
+    name: 'd',
+    options: embedded,
+    sponsor: c,
+    choosesPartners: true,
+  })
   await waitForLinks({ sites: [...sites, d] })
   const names = async (site: Site) => (await waiting(site))?.text.match(/\w+(?=\.example \()/g)
   assert.equal([await names(a), await names(b), await names(c)], [['d'], ['d', 'c'], undefined])
