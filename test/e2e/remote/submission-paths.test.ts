@@ -201,6 +201,7 @@ t.before(async (ctx) => {
     GRIDNODE_USER_KEY: join(folder, 'key'),
     GRIDNODE_BATCH_HELPER: 'off',
     HOME: join(folder, 'home'),
+    GRIDNODE_SHARE: '',
     TZ: 'UTC',
   }
   const command = async (program: string, ...words: string[]): Promise<Submitted> => {
@@ -221,6 +222,8 @@ t.before(async (ctx) => {
     const deferred = directives.includes(' -b ') ? '' : `#GRID --begin ${dateIn(1)}\n`
     const script = `#!/bin/sh\n${directives}\n${deferred}#GRID --name job\n${one.commands ?? 'true'}\n`
     writeFileSync(join(cwd, 'job.sh'), script)
+    // These jobs are not checked, so they must share their directory, unless it is empty.
+    env.GRIDNODE_SHARE = directives.includes('sub') ? '' : '.'
     const [submit, batch, api, draft] = await Promise.all([
       command(site.program, 'submit', '--quiet', 'job.sh'),
       directives.startsWith('#$')
