@@ -45,7 +45,8 @@ gn_outside() {
 }
 # slurmstepd opens a task's own files without the recorder. A link with such a name must already be a
 # copy [FILE-3], and a stub must have its content [SUPPLY-3]. Opens the entries of the list $1 that match
-# the name $2. The list avoids a directory listing, which would be recorded.
+# the name $2 as slurmstepd will, so that the record has the write. The list avoids a directory
+# listing, which would be recorded.
 gn_open_listed() (
   case $2 in *%*) [ -s "$gn_seen/.gridnode/record-$1" ] || exit 0 ;; *) exit 0 ;; esac
   gn_pattern=$(printf '%s\n' "${2##*/}" | sed -E 's/[][\\]/*/g; s/%[0-9]*[tn]/[0-9]*/g; s/%[0-9]*./*/g')
@@ -53,7 +54,7 @@ gn_open_listed() (
     # shellcheck disable=SC2254 # It is a pattern.
     case ${gn_file##*/} in $gn_pattern) ;; *) continue ;; esac
     case $gn_file in "$gn_roots"/*) gn_file=${gn_file#"$gn_roots"} ;; *) gn_file=$gn_seen/$gn_file ;; esac
-    if [ "$1" = stubs ]; then [ ! -f "$gn_file" ] || true <"$gn_file"
+    if [ -n "$gn_is_input" ]; then [ ! -f "$gn_file" ] || true <"$gn_file"
     else [ ! -w "$gn_file" ] || true <>"$gn_file"; fi
   done
 )
@@ -72,7 +73,7 @@ gn_option() {
     [ "$gn_name" != srun ] || [ -z "$gn_own_job" ] || gn_expand "$3"
     # The recorder ignores what a program of the host does not find [SYSTEM-7].
     case ${gn_system:+$1} in -i | --inp*) [ -e "$gn_path" ] ;; esac
-    case $1 in -i | --inp*) ;; *) gn_open_listed linked "$gn_path" ;; esac
+    case $1 in -i | --inp*) gn_is_input=1 ;; *) gn_is_input=; gn_open_listed linked "$gn_path" ;; esac
     ! gn_is "$gn_path" '*%[tnN]* *%[0-9][tnN]*' || gn_open_listed stubs "$gn_path"
     # srun opens a file of the whole step itself, and a root may cover the real path in the view.
     if [ -d "$gn_real" ] || ! gn_is "$gn_name$1" 'srun-[eio] srun--err* srun--inp* srun--ou*' ||
