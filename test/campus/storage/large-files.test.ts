@@ -74,7 +74,8 @@ together(
     const script = `${step}; git clone -q repo c; ls c; rm -rf c`
     user.write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o out\n${script}\n`)
     await user.run(
-      `seq 9999999 | head -c 17M >rank.0; echo new >in.0; git init -q repo; cd repo; seq 999999 >f; git add f
+      `seq 9999999 | head -c 17M >rank.0; mkdir old; echo new >old/data; ln -s old/data in.0
+(umask 77; echo private | tee old/rank.0 old/in.0 >rank.0-draft); git init -q repo; cd repo; seq 999999 >f; git add f
 git -c user.name=a -c user.email=a@a.example commit -qm f`,
       { cwd },
     )

@@ -3,16 +3,29 @@
 # Parameters: `gn_shell`, `gn_seen`, `gn_real`, `gn_roots`, `gn_view_program` and the function `gn_identity`.
 # shellcheck shell=sh
 
+# Sets gn_path to the task's own name for a path outside the view.
+gn_inside() {
+  case $1/ in
+    "$gn_real/$gn_roots"/*) gn_path=${1#"$gn_real/$gn_roots"} ;;
+    "$gn_real"/*) gn_path=$gn_seen${1#"$gn_real"} ;;
+    *) gn_path=$1 ;;
+  esac
+}
+# [SUPPLY-3] The scheduler has opened the task's input without the recorder, which fills a stub when
+# the task opens it again.
+if [ "$1" != --entered ] && [ -k /dev/stdin ]; then
+  gn_path=$(PATH=$GRIDNODE_HOST_PATH readlink /proc/$$/fd/0) || exit 126
+  gn_inside "$gn_real${gn_path#"$(cd "$gn_real" && pwd -P)"}"
+  export GRIDNODE_STEP_INPUT="$gn_path"
+fi
 if [ "$1" = --entered ]; then
   shift
+  true <"${GRIDNODE_STEP_INPUT:-/dev/null}" || exit 126
   [ -z "$GRIDNODE_STEP_LOCK" ] || echo $$ >"$GRIDNODE_STEP_LOCK/pid"
-  unset GRIDNODE_STEP_LOCK GRIDNODE_STEP_FIRST GRIDNODE_USERNS_FD
+  unset GRIDNODE_STEP_INPUT GRIDNODE_STEP_LOCK GRIDNODE_STEP_FIRST GRIDNODE_USERNS_FD
 elif [ "$gn_seen" != "$gn_real" ]; then
   cd "$gn_real" || exit 126
-  case $TMPDIR/ in
-    "$gn_real/$gn_roots"/*) TMPDIR=${TMPDIR#"$gn_real/$gn_roots"} ;;
-    "$gn_real"/*) TMPDIR=$gn_seen${TMPDIR#"$gn_real"} ;;
-  esac
+  [ -z "$TMPDIR" ] || { gn_inside "$TMPDIR"; TMPDIR=$gn_path; }
   gn_path=$PATH PATH=$GRIDNODE_HOST_PATH
   # The processes of a step on one node share a user namespace. Otherwise the kernel does not let
   # them read each other's memory, which MPI libraries do. The first process creates the namespace.

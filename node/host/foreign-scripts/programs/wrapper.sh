@@ -43,21 +43,39 @@ gn_outside() {
   done'
   case $1/ in "$gn_seen"/*) gn_path=$gn_real${1#"$gn_seen"} ;; esac
 }
-# slurmstepd opens a task's own files without the recorder. A link with such a name must already be a
+# slurmstepd opens a task's own output without the recorder. A link with such a name must already be a
 # copy [FILE-3], and a stub must have its content [SUPPLY-3]. Opens the entries of the list $1 that match
 # the name $2 as slurmstepd will, so that the record has the write. The list avoids a directory
 # listing, which would be recorded.
 gn_open_listed() (
-  case $2 in *%*) [ -s "$gn_seen/.gridnode/record-$1" ] || exit 0 ;; *) exit 0 ;; esac
-  gn_pattern=$(printf '%s\n' "${2##*/}" | sed -E 's/[][\\]/*/g; s/%[0-9]*[tn]/[0-9]*/g; s/%[0-9]*./*/g')
-  tr '\0' '\n' <"$gn_seen/.gridnode/record-$1" | while read -r _ _ _ _ gn_file; do
-    # shellcheck disable=SC2254 # It is a pattern.
-    case ${gn_file##*/} in $gn_pattern) ;; *) continue ;; esac
-    case $gn_file in "$gn_roots"/*) gn_file=${gn_file#"$gn_roots"} ;; *) gn_file=$gn_seen/$gn_file ;; esac
-    if [ -n "$gn_is_input" ]; then [ ! -f "$gn_file" ] || true <"$gn_file"
-    else [ ! -w "$gn_file" ] || true <>"$gn_file"; fi
-  done
+  [ -s "$gn_seen/.gridnode/record-$1" ] || exit 0
+  cd -P -- "$gn_seen" && export GN_SEEN="$PWD/" GN_ROOTS="$gn_roots/"
+  case $2 in /*) gn_head=${2%%\%*} ;; *) gn_head=$gn_cwd/${2%%\%*} ;; esac
+  cd -P -- "${gn_head%/*}/" 2>/dev/null || exit 0
+  export GN_DIRECTORY="${PWD%/}/" GN_NAME="${gn_head##*/}%${2#*\%}"
+  tr '\0' '\n' <"$gn_seen/.gridnode/record-$1" | awk '
+    BEGIN {
+      nodes = ENVIRON["SLURM_JOB_NODELIST"]; gsub(/\[[^]]*\]/, "[0-9]+", nodes); gsub(/,/, "|", nodes)
+      name = ENVIRON["GN_NAME"]; gsub(/\/(\.?\/)+/, "/", name); gsub(/[][(){}.*+?^$|\\]/, "\\\\&", name)
+      gsub(/%[0-9]*N/, "(" nodes ")", name); gsub(/%[0-9]*[xu]/, "[^/]+", name)
+      gsub(/%[0-9]*[AJabjnst]/, "[0-9.]+", name); gsub(/%%/, "%", name)
+    }
+    {
+      sub(/^[^ ]* [^ ]* [^ ]* [^ ]* /, "")
+      path = index($0, ENVIRON["GN_ROOTS"]) == 1 ? substr($0, length(ENVIRON["GN_ROOTS"])) : ENVIRON["GN_SEEN"] $0
+      at = length(ENVIRON["GN_DIRECTORY"])
+      if (substr(path, 1, at) == ENVIRON["GN_DIRECTORY"] && substr(path, at + 1) ~ "^" name "$") print path
+    }' | while IFS= read -r gn_file; do [ ! -w "$gn_file" ] || true <>"$gn_file"; done
 )
+# `--chdir` may follow the option that names a file.
+gn_open_outputs() {
+  eval "set -- $gn_outputs"
+  for gn_output; do
+    gn_open_listed linked "$gn_output"
+    ! gn_is "$gn_output" "$gn_of_task" || gn_open_listed stubs "$gn_output"
+  done
+  gn_outputs=
+}
 gn_option() {
   gn_path=$3
   case $1 in
@@ -73,17 +91,17 @@ gn_option() {
     [ "$gn_name" != srun ] || [ -z "$gn_own_job" ] || gn_expand "$3"
     # The recorder ignores what a program of the host does not find [SYSTEM-7].
     case ${gn_system:+$1} in -i | --inp*) [ -e "$gn_path" ] ;; esac
-    case $1 in -i | --inp*) gn_is_input=1 ;; *) gn_is_input=; gn_open_listed linked "$gn_path" ;; esac
-    ! gn_is "$gn_path" '*%[tnN]* *%[0-9][tnN]*' || gn_open_listed stubs "$gn_path"
+    case $1:$gn_path in -i:* | --inp*) ;; *%*) gn_outputs="$gn_outputs $(gn_quote "$gn_path")" ;; esac
     # srun opens a file of the whole step itself, and a root may cover the real path in the view.
     if [ -d "$gn_real" ] || ! gn_is "$gn_name$1" 'srun-[eio] srun--err* srun--inp* srun--ou*' ||
-      gn_is "$gn_path" '*%[tnN]* *%[0-9][tnN]*'; then gn_outside "$gn_path"; fi
+      gn_is "$gn_path" "$gn_of_task"; then gn_outside "$gn_path"; fi
   elif [ "${gn_system:+$1}" = --export ]; then gn_path=$(printf '%s\n' "$3" | sed -E "$gn_held")
   elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
   elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi
   if [ "$2" = ' ' ]; then gn_add "$1" "$gn_path"; else gn_add "$1$2$gn_path"; fi
 }
 gn_command() {
+  gn_open_outputs
   if [ "$gn_name" = srun ]; then
     gn_outside "$gn_cwd"
     # The directory may exist only in the view, and the step program changes to it anyway.
@@ -103,6 +121,7 @@ gn_command() {
     gn_add "$gn_file"
   else gn_add "$gn_step" "$gn_cwd" "$1"; fi
 }
+gn_outputs= gn_of_task='*%[tnN]* *%[0-9][tnN]*'
 gn_n=0 gn_call= gn_cwd=$(pwd -P) gn_end= gn_cpus=$SRUN_CPUS_PER_TASK gn_nodes=$SLURM_JOB_NUM_NODES
 while [ $# -gt 0 ]; do
   case $1 in

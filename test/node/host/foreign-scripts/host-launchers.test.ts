@@ -46,6 +46,7 @@ function printed(ctx: Context, jobVariable: string, line: string): string[] {
   )
   const [program, ...args] = [...viewArguments(seen), './.gridnode/start']
   const env = { PATH: `${bin}:/usr/bin:/bin`, [jobVariable]: 'host', LSB_MCPU_HOSTS: 'n1 1 n2 1' }
+  if (jobVariable === 'SLURM_JOB_ID') env.SLURM_JOB_NODELIST = 'n[1-2],gpu'
   return execFileSync(program, args, { cwd, env, encoding: 'utf8' }).trimEnd().split('\n')
 }
 
@@ -103,4 +104,26 @@ t("[VAR-5] srun --jobid translates the script's own job id, and no other", (ctx)
     '--jobid=host',
     '--jobid=13',
   ])
+})
+
+t("[SUPPLY-3] srun's wrapper opens only the stubs that the name of an output matches", (ctx) => {
+  const names = 'logs/0.out logs/1-draft.out logs/0xout logs/n2.log logs/notes.log old/0.out 3/a'
+  const stubs = `cd ..; mkdir logs old 3; ln -s ../logs sub/link
+    for f in ${names}; do printf '1 644 1 0 %s\\0' $f; done >.gridnode/record-stubs`
+  // Opening a file for writing would not change it, so the wrapper's shell reports it.
+  const opened = (options: string) =>
+    printed(
+      ctx,
+      'SLURM_JOB_ID',
+      `srun -V >/dev/null; ${stubs}; touch ${names}; cd sub
+      bash -px "$(command -v srun)" ${options} tool 2>&1 | sed -n "s,^+* '\\[' '!' -w .*work/\\([^']*\\).*,\\1,p"`,
+    ).join(' ')
+  for (const [options, expected] of [
+    ['-o ../logs/%t.out', 'logs/0.out'],
+    ['-o ./link//%2t.out -e link/%N.log', 'logs/0.out logs/n2.log'],
+    ['-o logs/%t.out --chdir ..', 'logs/0.out'],
+    ['-o "$PWD"/../%t/./a', '3/a'],
+    ['-o %t.out -i ../logs/%t.out -e none/%t.out', ''],
+  ] as const)
+    assert.equal(opened(options), expected, options)
 })
