@@ -30,7 +30,7 @@ import { failure, staying, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
-import { workerFiles } from '../secrets/worker-files.ts'
+import { toilVariables, workerFiles } from '../secrets/worker-files.ts'
 import { addCoordination } from '../share/coordination.ts'
 import { requireHome } from '../share/no-export.ts'
 import { openPathRules } from '../share/path-rules.ts'
@@ -147,7 +147,9 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     terminal.env,
     scanRules,
   )
-  const declared = [...named, ...workerFiles(scanned)]
+  const ofWorker = workerFiles(scanned, inheritsEnvironment)
+  const declared = [...named, ...ofWorker]
+  const emptied = ofWorker.filter((path) => path.endsWith(toilVariables))
   const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
     ...scanned,
@@ -222,6 +224,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     scanned,
     policy,
     declared,
+    emptied: emptied.map((path) => resolveLinks(path).real),
     isHomeChosen,
     canStay,
     login,
@@ -324,6 +327,7 @@ interface Decided {
   readonly env: Terminal['env']
   readonly policy: SharePolicy
   readonly declared: readonly string[]
+  readonly emptied: readonly string[]
   readonly isHomeChosen: boolean
   readonly login: JobShare['login']
   readonly texts: ReadonlyMap<string, string>
@@ -334,7 +338,7 @@ interface Decided {
 
 /** Arranges the paths, and adds the job's place, platform and variables. */
 function completed(draft: Draft, decided: Decided): JobShare {
-  const { request, terminal, env, policy, declared, isHomeChosen, login, setup } = decided
+  const { request, terminal, env, policy, declared, emptied, isHomeChosen, login, setup } = decided
   const { options, script, inheritsEnvironment } = request
   const { sent } = setup
   const hasImage = options.image !== undefined
@@ -373,6 +377,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
       ...arranged.share,
       generated: [...arranged.share.generated, ...(sent?.collections ?? [])],
       ...(declared.length > 0 && { declared }),
+      ...(emptied.length > 0 && { emptied }),
     },
     ...(sent && { software: sent.snapshot }),
     draft,

@@ -9,11 +9,20 @@ import { attempt } from '../local-paths.ts'
 /** A worker reads the server's public key from the server's secret file. */
 const keyNames = ['client.key_secret', 'server.key_secret']
 
-export function workerFiles({ commands }: Scan): string[] {
+/** The leader of Toil stores all its variables in this file, and each worker sets them. */
+export const toilVariables = '/files/shared/environment.pickle'
+
+/** @param inheritsEnvironment the job gets the variables that it uses, so it needs none from a file */
+export function workerFiles({ commands }: Scan, inheritsEnvironment = false): string[] {
   return commands.flatMap(({ words: [program = '', ...args] }) => {
     if (basename(program) === 'process_worker_pool.py') return parslKeys(args)
-    return basename(program) === '_toil_worker' ? toilStore(args) : []
+    return basename(program) === '_toil_worker' && inheritsEnvironment ? toilStore(args) : []
   })
+}
+
+/** Returns the pickle of an empty dictionary, with the length of the original. */
+export function withoutVariables({ length }: Buffer): Buffer {
+  return Buffer.from('}.'.padEnd(length))
 }
 
 function parslKeys(args: readonly string[]): string[] {
@@ -24,7 +33,7 @@ function parslKeys(args: readonly string[]): string[] {
 /** Toil creates the directories of its job store with mkdtemp, which makes them private. */
 function toilStore([, locator = '']: readonly string[]): string[] {
   const directory = locator.replace(/^file:/, '')
-  return isPlainFile(join(directory, 'files/shared/config.pickle')) ? [directory] : []
+  return isPlainFile(directory + toilVariables) ? [directory, directory + toilVariables] : []
 }
 
 /** A symbolic link could lead to any other credential. */

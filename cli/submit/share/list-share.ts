@@ -21,6 +21,7 @@ import type { Terminal } from '../../base/terminal.ts'
 import { inMemory, type ChunkLocation } from '../inputs.ts'
 import { attempt, withDirectoriesAbove } from '../local-paths.ts'
 import { isGitSettings, withoutCredentials } from '../secrets/git-settings.ts'
+import { withoutVariables } from '../secrets/worker-files.ts'
 import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
 import { linksOf } from './link-texts.ts'
 import { listingOrder } from './listing-order.ts'
@@ -72,7 +73,12 @@ export async function listShare(
   const { listed = [], stubs = [] } = Object.groupBy(selection.files, ([path]) =>
     truncated.includes(path) ? 'truncated' : selection.stubs.has(path) ? 'stubs' : 'listed',
   )
-  const isDeclared = (path: string): boolean => share.declared?.includes(path) ?? false
+  const cleanerOf = (path: string): ((content: Buffer) => Buffer) | false =>
+    share.emptied?.includes(path)
+      ? withoutVariables
+      : isGitSettings(selector.rules.home, path) &&
+        !share.declared?.includes(path) &&
+        withoutCredentials
   const offerOf = openOffers(listed, selector.supply)
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
@@ -87,8 +93,9 @@ export async function listShare(
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
     signal?.throwIfAborted()
     const name = nameOf(path)
-    if (name !== undefined && isGitSettings(selector.rules.home, path) && !isDeclared(path)) {
-      const content = attempt(() => withoutCredentials(readFileSync(path)))
+    const clean = cleanerOf(path)
+    if (name !== undefined && clean) {
+      const content = attempt(() => clean(readFileSync(path)))
       const file = treeFileOf({ name, path, hashes: [], stats: listedStats }, chunks)
       if (content) files.push({ ...file, ...inMemory(content, chunks) })
       return

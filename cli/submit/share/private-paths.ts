@@ -11,6 +11,7 @@ import { configDirectory } from '../../base/site-selection.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
 import { openInspection, type Inspection } from '../secrets/inspect-files.ts'
+import { toilVariables } from '../secrets/worker-files.ts'
 import { entriesOf } from '../software/file-lookup.ts'
 
 /** `own_key`: gridnode's keys and tokens, with which any host could act as the user. */
@@ -106,6 +107,7 @@ function isCredential(home: string, path: string): boolean {
   if (inHome !== undefined && sentSettings.includes(inHome)) return false
   return (
     isCredentialName(path) ||
+    path.endsWith(toilVariables) ||
     (inHome !== undefined && homeCredentials.test(inHome)) ||
     (inHome === name && (statusOf(path)?.isFile() ?? false))
   )

@@ -53,6 +53,8 @@ export interface Share extends Destination {
   readonly excluded: readonly string[]
   /** The paths that `#GRID --in` names, which a rescan keeps even if they look like credentials. */
   readonly declared?: readonly string[]
+  /** [SUPPLY-10] Files with a copy of the user's variables, which are sent without them. */
+  readonly emptied?: readonly string[]
 }
 
 export function destinationOf({

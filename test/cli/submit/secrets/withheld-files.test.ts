@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { statSync, utimesSync, writeFileSync } from 'node:fs'
 import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
 import { assert, suite } from '../../../harness.ts'
+import { sent } from '../../compat/batch/submit-rig.ts'
 import { shareBench } from '../share/share-bench.ts'
 import { venv } from '../software/software-bench.ts'
 import { ordinaryFiles, secretFiles, tokenOf } from './secret-samples.ts'
@@ -96,17 +97,26 @@ t("only a Parsl worker gets its run's keys, and no other credential", async (ctx
   assert.equal(await sent('other.py', '001'), [])
 })
 
-t('a worker of Toil gets the private directories of its job store', async (ctx) => {
-  const files = { 'files/shared/config.pickle': '', 'jobs/instance-a/job': '' }
+t('[SUPPLY-10] a worker of Toil gets its private job store, without the variables', async (ctx) => {
+  const variables = 'files/shared/environment.pickle'
+  const files = { [variables]: 'DB_PW\0winter', 'jobs/instance-a/job': '' }
   const bench = await shareBench(ctx, { ...below('~/job/store', files), '~/job/own/a/notes': '' })
   for (const path of ['~/job/store/jobs/instance-a', '~/job/own/a'])
     execFileSync('chmod', ['go=', bench.absolute(path)])
-  const sent = async (program: string, store: string) =>
-    (await bench.wrap(`exec ${program} root file:${bench.absolute(store)} instance-a`)).files
-  const all = Object.keys(below('~/job/store', files))
-  assert.equal(await sent('_toil_worker', '~/job/store'), all)
-  assert.equal(await sent('_toil_worker', '~/job/own'), all.slice(0, 1))
-  assert.equal(await sent('other', '~/job/store'), all.slice(0, 1))
+  const filesOf = async (program: string, store: string, ...options: string[]) =>
+    (await bench.wrap(`exec ${program} root file:${bench.absolute(store)} instance-a`, ...options))
+      .files
+  assert.equal(
+    await filesOf('_toil_worker', '~/job/store'),
+    Object.keys(below('~/job/store', files)),
+  )
+  const [, input] = Object.entries(sent(bench.rig)).find(([path]) => path.endsWith(variables))!
+  const code = 'import pickle, sys; print(pickle.loads(sys.stdin.buffer.read()))'
+  assert.equal(String(execFileSync('python3', ['-c', code], { input })), '{}\n')
+  assert.equal(input, '}.'.padEnd(files[variables].length))
+  assert.equal(await filesOf('_toil_worker', '~/job/store', '--export=NONE'), [])
+  assert.equal(await filesOf('_toil_worker', '~/job/own'), [])
+  assert.equal(await filesOf('other', '~/job/store'), [])
 })
 
 t('--in FILE sends a file with a token, and says so', async (ctx) => {
