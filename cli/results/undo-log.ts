@@ -3,7 +3,6 @@
 // no private file [SUPPLY-8], so these are copied to the user's state directory.
 
 import {
-  accessSync,
   constants,
   copyFileSync,
   mkdirSync,
@@ -19,7 +18,7 @@ import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
-import { attempt } from '../submit/local-paths.ts'
+import { mayAccess } from '../submit/local-paths.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { TaskSource } from './download-results.ts'
 import { parentsOf, statusOf } from './result-paths.ts'
@@ -105,7 +104,7 @@ function withBackups(
     if (!file || !isWithheld(one.before) || bytes + file.sizeBytes! > backupBytesMax) return one
     const backup = join(directory, `${job}-${one.task}-${sha256Hex(one.path).slice(0, 32)}`)
     // A plain run would also delete a file that its user cannot read.
-    if (!attempt(() => (accessSync(one.location, constants.R_OK), true))) return one
+    if (!mayAccess(one.location, 'read')) return one
     copyFileSync(one.location, backup, constants.COPYFILE_FICLONE)
     bytes += file.sizeBytes!
     return { ...one, before: { kind: 'file', file: { ...file, backup } } }

@@ -3,8 +3,7 @@
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
-import { defersOffered } from '../../protocol/rules/jobs/data/lookups.ts'
-import { isGeneratedInput } from '../../protocol/rules/jobs/data/lookups.ts'
+import { defersOffered, isGeneratedInput } from '../../protocol/rules/jobs/data/lookups.ts'
 import { isStub } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'

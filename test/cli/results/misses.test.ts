@@ -171,6 +171,10 @@ t('[HOST-1] a link or rename between mounts counts unless the task has copied th
     assert.equal(misses(lines), '', lines)
 })
 
+t('[SUPPLY-9] a file that came too late is not blamed on the host', (ctx) => {
+  assert.equal(scene(ctx).notes('faulted /110~/job/in'), ['waited too long for ~/job/in'])
+})
+
 t("[HOST-12] the use of an attribute counts for the job's files", (ctx) => {
   const { misses } = scene(ctx)
   assert.equal(misses('attribute ~/job/b'), '~/job/b')
