@@ -191,6 +191,14 @@ t('[SUPPLY-4] after 16 files of one kind, a task gets those below their director
   assert.equal(parts.slice(0, 17).map(request).at(-1), parts.slice(16))
 })
 
+t('[SUPPLY-5] filling a stub that an untraced process has written is reported', async (ctx) => {
+  const task = await stage(ctx, 'echo >ready; until [ -e written ]; do :; done; cat f >/dev/null')
+  await eventually(() => fs.existsSync(`${task.cwd}/ready`))
+  for (const name of ['f', 'written']) fs.writeFileSync(`${task.cwd}/${name}`, 'new\n')
+  await serve(task)
+  assert.ok((await task.entries()).some(({ kind }) => kind === 'incomplete'))
+})
+
 t('[SUPPLY-2] the wrapper of a launcher may read the list of stubs', async (ctx) => {
   const task = await stage(ctx, 'test -s .gridnode/record-stubs && wc -c <.gridnode/record-stubs')
   assert.equal(await serve(task), [])

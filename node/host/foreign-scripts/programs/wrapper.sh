@@ -57,8 +57,10 @@ gn_open_listed() (
     BEGIN {
       nodes = ENVIRON["SLURM_JOB_NODELIST"]; gsub(/\[[^]]*\]/, "[0-9]+", nodes); gsub(/,/, "|", nodes)
       name = ENVIRON["GN_NAME"]; gsub(/\/(\.?\/)+/, "/", name); gsub(/[][(){}.*+?^$|\\]/, "\\\\&", name)
+      gsub(/%%/, "\n", name); gsub(/%J/, "%j(\\.%s)?", name)
       gsub(/%[0-9]*N/, "(" nodes ")", name); gsub(/%[0-9]*[xu]/, "[^/]+", name)
-      gsub(/%[0-9]*[AJabjnst]/, "[0-9.]+", name); gsub(/%%/, "%", name)
+      gsub(/%[Aabjnst]/, "(0|[1-9][0-9]*)", name); gsub(/%[0-9]+[AJabjnst]/, "[0-9]+", name)
+      gsub(/\n/, "%", name)
     }
     {
       sub(/^[^ ]* [^ ]* [^ ]* [^ ]* /, "")
@@ -121,7 +123,7 @@ gn_command() {
     gn_add "$gn_file"
   else gn_add "$gn_step" "$gn_cwd" "$1"; fi
 }
-gn_outputs= gn_of_task='*%[tnN]* *%[0-9][tnN]*'
+gn_outputs= gn_of_task='*%[tnN]* *%[0-9][tnN]* *%[0-9][0-9][tnN]*'
 gn_n=0 gn_call= gn_cwd=$(pwd -P) gn_end= gn_cpus=$SRUN_CPUS_PER_TASK gn_nodes=$SLURM_JOB_NUM_NODES
 while [ $# -gt 0 ]; do
   case $1 in

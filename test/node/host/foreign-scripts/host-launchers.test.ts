@@ -107,7 +107,8 @@ t("[VAR-5] srun --jobid translates the script's own job id, and no other", (ctx)
 })
 
 t("[SUPPLY-3] srun's wrapper opens only the stubs that the name of an output matches", (ctx) => {
-  const names = 'logs/0.out logs/1-draft.out logs/0xout logs/n2.log logs/notes.log old/0.out 3/a'
+  const names =
+    'logs/0.out logs/1.2.out logs/1-a.out logs/0xout logs/n2.log logs/notes.log old/0.out 3/a 3/%s.00'
   const stubs = `cd ..; mkdir logs old 3; ln -s ../logs sub/link
     for f in ${names}; do printf '1 644 1 0 %s\\0' $f; done >.gridnode/record-stubs`
   // Opening a file for writing would not change it, so the wrapper's shell reports it.
@@ -120,9 +121,11 @@ t("[SUPPLY-3] srun's wrapper opens only the stubs that the name of an output mat
     ).join(' ')
   for (const [options, expected] of [
     ['-o ../logs/%t.out', 'logs/0.out'],
-    ['-o ./link//%2t.out -e link/%N.log', 'logs/0.out logs/n2.log'],
+    ['-o ./link//%01t.out -e link/%N.log', 'logs/0.out logs/n2.log'],
     ['-o logs/%t.out --chdir ..', 'logs/0.out'],
     ['-o "$PWD"/../%t/./a', '3/a'],
+    ['-o ../3/%%s.%2t', '3/%s.00'],
+    ['-o ../3/%%s.%t', ''],
     ['-o %t.out -i ../logs/%t.out -e none/%t.out', ''],
   ] as const)
     assert.equal(opened(options), expected, options)
