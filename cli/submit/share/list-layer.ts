@@ -14,6 +14,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess } from '../local-paths.ts'
+import { toilVariables } from '../secrets/worker-files.ts'
 import type { PathRules } from './path-rules.ts'
 import { credentialReason } from './private-paths.ts'
 import { readableEntries, type OmittedPath } from './select-files.ts'
@@ -135,7 +136,8 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
       return path.includes('\ufffd') ? withhold('its name is not valid UTF-8') : undefined
     // An environment is unusable without the files that a project's patterns happen to match.
     if (!isSoftware && path !== top && rules.isIgnored(path, status.isDirectory())) return
-    if (rules.privacyOf(path)) return withhold(credentialReason)
+    // A layer cannot have the cleaned copy that a worker of Toil gets.
+    if (rules.privacyOf(path) || path.endsWith(toilVariables)) return withhold(credentialReason)
     if (isSoftware && activationFiles.test(path)) {
       if (inspection.secretOf(path, status)) exposed.push(path)
     } else if (

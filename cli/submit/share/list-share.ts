@@ -19,7 +19,7 @@ import { absolutePathOf, ancestorsOf, treePathOf } from '../../../protocol/rules
 import { liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { inMemory, type ChunkLocation } from '../inputs.ts'
-import { attempt, withDirectoriesAbove } from '../local-paths.ts'
+import { attempt, resolveLinks, withDirectoriesAbove } from '../local-paths.ts'
 import { isGitSettings, withoutCredentials } from '../secrets/git-settings.ts'
 import { withoutVariables } from '../secrets/worker-files.ts'
 import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
@@ -74,7 +74,7 @@ export async function listShare(
     truncated.includes(path) ? 'truncated' : selection.stubs.has(path) ? 'stubs' : 'listed',
   )
   const cleanerOf = (path: string): ((content: Buffer) => Buffer) | false =>
-    share.emptied?.includes(path)
+    share.emptied?.includes(resolveLinks(path).real)
       ? withoutVariables
       : isGitSettings(selector.rules.home, path) &&
         !share.declared?.includes(path) &&

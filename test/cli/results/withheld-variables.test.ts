@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import {
   appendFileSync,
+  cpSync,
   mkdirSync,
   readFileSync,
   rmSync,
@@ -175,6 +176,15 @@ t('[VAR-14] a large archive is searched if it has code, and is never skipped the
   assert.match(verdictOn(own, { others })!, 'cannot be searched')
   const layer = { path: own, key: '1', names: ['run.py'] } as unknown as ListedLayer
   assert.throws(() => mentionedInLayer(context.terminal, layer, others), /too large to search/)
+})
+
+t("[SUPPLY-10] Toil's copy of the variables does not count as their use", (ctx) => {
+  const { library, verdictOn } = verdictBench(ctx, 'DB_PASSWORD')
+  const path = join(dirname(library), 'files/shared/environment.pickle')
+  cpSync(library, path)
+  const secrets = ['DB_PASSWORD']
+  assert.match(verdictOn(library, { secrets })!, 'DB_PASSWORD')
+  assert.equal(verdictOn(path, { secrets }), undefined)
 })
 
 t("[VAR-14] a program that mentions a prolog's variable must run at the home", (ctx) => {

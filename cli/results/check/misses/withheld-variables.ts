@@ -11,6 +11,7 @@ import {
 import type { Context } from '../../../base/command.ts'
 import { openTable, readEntry } from '../../../base/state-table.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
+import { toilVariables } from '../../../submit/secrets/worker-files.ts'
 import { isHarmless } from '../../../submit/share/harmless-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
@@ -68,6 +69,8 @@ export function withheldVerdict(
   const added = addedNames(job, withheld)
   let unreadable: string | undefined
   for (const path of uses.paths.filter((one) => uses.has(one, 'opened'))) {
+    // [SUPPLY-10] It lists every variable, used or not.
+    if (path.endsWith(toilVariables)) continue
     try {
       const [lacked] = exactMentionsOf(context, path, added)
       if (lacked !== undefined) {

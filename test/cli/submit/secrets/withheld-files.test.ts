@@ -1,7 +1,7 @@
 // Tests that files with secrets stay at the home, and that the user learns what leaves.
 
 import { execFileSync } from 'node:child_process'
-import { statSync, utimesSync, writeFileSync } from 'node:fs'
+import { statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
 import { assert, suite } from '../../../harness.ts'
 import { sent } from '../../compat/batch/submit-rig.ts'
@@ -117,6 +117,11 @@ t('[SUPPLY-10] a worker of Toil gets its private job store, without the variable
   assert.equal(await filesOf('_toil_worker', '~/job/store', '--export=NONE'), [])
   assert.equal(await filesOf('_toil_worker', '~/job/own'), [])
   assert.equal(await filesOf('other', '~/job/store'), [])
+  symlinkSync('store', bench.absolute('~/job/link'))
+  for (const store of ['~/job/store', '~/job/link']) {
+    await filesOf('_toil_worker', store)
+    assert.ok(!Object.values(sent(bench.rig)).join().includes('winter'), store)
+  }
 })
 
 t('--in FILE sends a file with a token, and says so', async (ctx) => {
