@@ -77,7 +77,7 @@ export function openStorage(
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
-    const named = get(tables, 'ledgerMembers', config.site.name)?.keys
+    const named = get(tables, 'ledgerMembers', config.site.name)
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
     const identity = selfOf(config, keys, tables)
     const time = opened.add(watchClock({ directory, tables, logger, onClockSetBack }), (one) =>

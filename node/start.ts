@@ -19,7 +19,9 @@ import { requireSite } from './site/enrollment/existing-site.ts'
 import { recordMembership } from './site/enrollment/membership-file.ts'
 import { requireSafeFailover } from './site/isolation-advice.ts'
 import { holdSiteAsDaemon } from './site/open-site.ts'
+import { clearStartFailure, recordStartFailure } from './site/start-failure.ts'
 import { upgradeConfig } from './site/upgrade.ts'
+import { messageOf } from './system/failure.ts'
 import { setGeneration } from './system/generation.ts'
 import { createLogger, stderrLogger, type Logger, type Sink } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
@@ -83,6 +85,7 @@ export async function start(options: StartOptions): Promise<RunningNode> {
   const { close, ...running } = await openPhase(logger, async (opened) => {
     const closePhase = (phase: Phase): Promise<void> => phase.close()
     opened.add(held, (site) => site.release())
+    clearStartFailure(directory)
     const storage = opened.add(
       await openStorage({ directory, config, logger, onClockSetBack, onProgress }, held, signal),
       closePhase,
@@ -118,6 +121,9 @@ export async function start(options: StartOptions): Promise<RunningNode> {
       )
     }
     return { site: self.site, socketPath, addresses, health, reload: () => void reload() }
+  }).catch((error: unknown) => {
+    if (!signal?.aborted) recordStartFailure(directory, messageOf(error))
+    throw error
   })
   let stopping: Promise<void> | undefined
   return {

@@ -101,7 +101,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['@libp2p/', ['node/net/', 'test/']],
   ['@chainsafe/', ['node/net/', 'test/']],
   ['@multiformats/', ['node/net/', 'test/']],
-  ['level', ['node/store/level.ts', 'test/']],
+  ['level', ['node/store/database.ts', 'test/']],
   ['ws', ['node/web/websocket.ts', 'node/http/upgrade.ts', 'test/']],
   ['@seriousme/', ['test/']],
   ['openid-client', ['node/console/sign-on/']],

@@ -156,7 +156,7 @@ plant('each external module may be imported only by its listed importers', [
   [loop, "import { createLibp2p } from 'libp2p'", /imported only by node\/net/],
   [loop, "import type { PeerId } from '@libp2p/interface'", /imported only by node\/net/],
   ['node/net/network.ts', "import { createLibp2p } from 'libp2p'", undefined],
-  ['node/store/keyspace.ts', "import { Level } from 'level'", /only by node\/store\/level/],
+  ['node/store/keyspace.ts', "import { Level } from 'level'", /only by node\/store\/database/],
   [loop, "import { spawn } from 'node:child_process'", /only by node\/scheduler\/processes/],
   [loop, "const { spawn } = await import('node:child_process')", /only by node\/scheduler/],
   ['node/scheduler/processes/exec.ts', "import { spawn } from 'node:child_process'", undefined],

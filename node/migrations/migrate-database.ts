@@ -42,16 +42,20 @@ export async function migrateDatabase(
   opened: OpenedDatabase,
   options: MigrationOptions,
 ): Promise<OpenedDatabase> {
-  const { store, outdatedLayout } = opened
+  const { outdatedLayout } = opened
   if (outdatedLayout === undefined) return opened
-  let { commits } = opened
+  let { store, commits } = opened
   const commitAs = async (layout: Layout, writes: readonly Write[]): Promise<void> => {
     await store.commit([...writes, setLayout(layout)])
     commits += 1
   }
   try {
     const { from, steps } = remainingSteps(outdatedLayout, options.steps ?? databaseSteps)
-    if (outdatedLayout === from) await options.backUp?.()
+    if (outdatedLayout === from) {
+      await options.backUp?.()
+      options.onProgress?.('rewriting the files of the database')
+      store = (await opened.rewrite?.()) ?? store
+    }
     for (const step of steps) {
       const commit = async (writes: readonly Write[]): Promise<void> => {
         options.signal?.throwIfAborted()

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { lockHolder } from './lock.ts'
+import { readStartFailure } from './start-failure.ts'
 
 /** Returns the rest of a sentence about the daemon. */
 export function whyAbsent(directory: string): string | undefined {
@@ -13,6 +14,8 @@ export function whyAbsent(directory: string): string | undefined {
   } catch {
     // Only the daemon's account can read the lock.
   }
+  const failure = readStartFailure(directory)
+  if (failure !== undefined) return `is not running. Its last start failed: ${failure}`
   try {
     // Loading the config's parser would delay every command that waits for a daemon.
     const text = readFileSync(join(directory, 'gridnode.toml'), 'utf8')

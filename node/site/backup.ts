@@ -9,6 +9,7 @@ import { existsSync, readFileSync, readlinkSync } from 'node:fs'
 import { chmod, copyFile, mkdir, open, readdir, stat, writeFile } from 'node:fs/promises'
 import { basename, join, resolve, sep } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
+import type { LedgerHead, MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
@@ -22,6 +23,7 @@ import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { readLeader } from './failover/status-files.ts'
 import { databaseOf } from './failover/token-name.ts'
 import { keyPath } from './identity.ts'
+import { readNamedKeys } from './key-rings.ts'
 import { recordBackup } from './last-backup.ts'
 import { fillDirectory } from './new-directory.ts'
 
@@ -50,7 +52,7 @@ const configOriginName = 'config-origin'
 
 interface BackupOptions {
   readonly directory: string
-  readonly store: Pick<Store, 'copyTo'>
+  readonly store: Pick<Store, 'copyTo' | 'get'>
   /** A new or empty directory. */
   readonly target: string
 }
@@ -97,6 +99,7 @@ async function createBackup(
     await requireSpace(directory, building)
     const { commits, records } = await store.copyTo(join(building, databaseOf(0)))
     await completeBackup({ directory, building, commits })
+    await requireKeys(directory, store)
     await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
@@ -110,6 +113,13 @@ async function createBackup(
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   return copied
+}
+
+/** The administrator may delete the backups that have the intact key once this one has succeeded. */
+async function requireKeys(directory: string, store: BackupOptions['store']): Promise<void> {
+  const head = (await store.get('ledgerHead', 'head')) as LedgerHead | undefined
+  const member = head && ((await store.get('ledgerMembers', head.site)) as MemberKeys | undefined)
+  if (member) readNamedKeys(directory, member)
 }
 
 /** Adds everything else to a copy of the database that has `commits` commits. */

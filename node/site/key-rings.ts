@@ -5,23 +5,17 @@
 // Invariants: a key is never overwritten or removed. A ring that has a note may have been used, and
 // no other note is ever signed for its position. A ring without a note has never been used.
 
-import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { toHex, type KeyPair } from '../../protocol/base/crypto.ts'
+import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import { erasOf } from '../../protocol/rules/ledger/keys.ts'
-import { parseStatement, type SiteKeys } from '../../protocol/rules/ledger/statement.ts'
+import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
 import { Problem } from '../system/failure.ts'
 import { createFile, syncDirectory } from '../system/files.ts'
-import {
-  eachKey,
-  generateKey,
-  keyPath,
-  readKey,
-  type Keys,
-  type runningKeyUses,
-} from './identity.ts'
+import { eachKey, generateKey, keyPath, readKey, runningKeyUses, type Keys } from './identity.ts'
+import { copyAdvice } from './last-backup.ts'
 
 const noteName = 'renewal'
 const keysDirectoryName = 'keys'
@@ -113,34 +107,53 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
 }
 
 /**
- * Reads the keys that the ledger currently lists, from whichever ring has them.
+ * Reads the keys that the ledger currently lists, from whichever ring has them, and checks the root
+ * key if it is here.
  *
- * @throws Problem `key` if one is missing
+ * @throws Problem `key` if one is missing or damaged
  */
 export function readNamedKeys(
   directory: string,
-  named: SiteKeys,
+  member: Pick<MemberKeys, 'keys' | 'root'>,
 ): Keys<(typeof runningKeyUses)[number]> {
   const rings = readRings(directory).toReversed()
-  const find = (use: RingUse): KeyPair => {
-    const paths = rings.map((ring) => join(ring.directory, `${use}.key`)).filter(existsSync)
+  const isKey = (path: string, publicKey: string): boolean => {
+    const seed = fromHex(readFileSync(path, 'latin1').replace(/\r?\n$/, ''))
+    return seed?.length === 32 && toHex(keyPairFromSeed(seed).publicKey) === publicKey
+  }
+  const find = (use: (typeof runningKeyUses)[number]): KeyPair => {
+    const paths = rings.map((ring) => join(ring.directory, `${use}.key`))
     const own = keyPath(directory, use)
-    if (existsSync(own) || paths.length === 0) paths.push(own)
-    for (const path of paths) {
-      const key = readKey(path)
-      if (toHex(key.publicKey) === named[use]) return key
-    }
+    const path = [...paths, own].find((one) => isReadable(one) && isKey(one, member.keys[use]))
+    if (path !== undefined) return readKey(path)
+    const newest = rings.find((ring) => ring.note && (use !== 'log' || ring.turn === 0))
+    const expected = use === 'network' || !newest ? own : join(newest.directory, `${use}.key`)
+    // This names the cause if the file cannot be read.
+    if (existsSync(expected) && !isReadable(expected)) readKey(expected)
+    const otherwise =
+      use === 'network' ? '' : '. If no backup has it, run gridnode billing ledger recover'
     throw new Problem(
       'key',
-      `the ledger lists the ${use} key ${named[use].slice(0, 16)}…, but ${paths.join(', ')} ` +
-        `${paths.length === 1 ? 'does not match' : 'do not match'}; restore keys/ from the ` +
-        'latest backup, or start a new epoch: gridnode billing ledger recover',
+      `${expected} is ${existsSync(expected) ? 'not the key that the ledger lists' : 'missing'}; ` +
+        `${copyAdvice(directory, expected)}${otherwise}`,
     )
   }
-  return {
-    statement: find('statement'),
-    log: find('log'),
-    witness: find('witness'),
-    network: readKey(keyPath(directory, 'network')),
+  const root = keyPath(directory, 'root')
+  if (isReadable(root) && !isKey(root, member.root)) {
+    throw new Problem(
+      'key',
+      `${root} is not the root key that the ledger lists; move it away, because the daemon does ` +
+        'not need it, and check your other copy',
+    )
+  }
+  return eachKey(runningKeyUses, find)
+}
+
+function isReadable(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK)
+    return true
+  } catch {
+    return false
   }
 }

@@ -1,7 +1,8 @@
 // Records the time and location of the latest backup in the data directory, for `gridnode health`.
 
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { replaceFile } from '../system/files.ts'
 
 export const lastBackupName = 'last-backup'
@@ -25,4 +26,11 @@ export function readLastBackup(directory: string): LastBackup | undefined {
   } catch {
     return undefined
   }
+}
+
+/** Says how to get a file of the data directory back that every backup has. */
+export function copyAdvice(directory: string, path: string): string {
+  const backup = readLastBackup(directory)?.target ?? 'BACKUP'
+  const [from, to] = [join(backup, relative(directory, path)), path].map(shellWord)
+  return `copy it from a backup: cp ${from} ${to}`
 }

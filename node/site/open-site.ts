@@ -66,6 +66,7 @@ export interface HeldSite {
 interface StoreOptions extends Omit<GenerationOptions, 'upgrade'> {
   /** Skips the migration. The caller reads only the ledger's head and the members, and writes nothing. */
   readonly asFound?: boolean
+  readonly allowDamage?: boolean | undefined
   readonly onProgress?: ((status: string) => void) | undefined
 }
 

@@ -51,6 +51,7 @@ interface RepairOptions {
 interface RecoverOptions extends RepairOptions {
   /** An export of this site or a peer, which replaces a lost database or completes an old one. */
   readonly from?: string
+  readonly allowDamage?: boolean
 }
 
 export interface Recovered {
@@ -80,7 +81,10 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
     // The export is read first, so that a failure leaves no database behind.
     const { from } = options
     const read = from === undefined || exists ? undefined : exported(config, from)
-    const store = await held.openStore({ acceptLostCommits: true })
+    const store = await held.openStore({
+      acceptLostCommits: true,
+      allowDamage: options.allowDamage,
+    })
     try {
       const view = read?.view ?? draft<CoreTables>(await store.loadAll())
       const self = { site: config.site.name, credit: config.credit, accounts: config.accounts }

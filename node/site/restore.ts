@@ -234,9 +234,12 @@ async function damageIn(database: string): Promise<Damage | undefined> {
   }
 }
 
-/** The backup itself stays as it is, so the copy needs none. */
+/** The backup itself stays as it is, so the copy needs none. The caller has checked its files. */
 async function migratedCopy(work: string, directory: string): Promise<Store> {
-  const opened = await openDatabase(join(work, databaseName), { acceptLostCommits: true })
+  const opened = await openDatabase(join(work, databaseName), {
+    acceptLostCommits: true,
+    allowDamage: true,
+  })
   return (await migrateDatabase(opened, { directory })).store
 }
 
@@ -280,7 +283,7 @@ async function startEpoch({
   const rings = readRings(directory).map((ring) => join('keys', basename(ring.directory)))
   await copyEntries(rings, { from: directory, to: work })
   await protectAndSync(join(work, 'keys'))
-  return await recover({ directory: work, rootKey: { pair: rootKey } })
+  return await recover({ directory: work, rootKey: { pair: rootKey }, allowDamage: true })
 }
 
 async function moveIntoPlace(

@@ -17,6 +17,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { syncDirectory } from '../system/files.ts'
+import { rebuildAdvice } from './damage/damage.ts'
 import { StoreError } from './store-error.ts'
 
 export interface PreservedFiles {
@@ -30,25 +31,26 @@ export interface PreservedFiles {
 
 const firstManifest = 'MANIFEST-000001'
 
-/** Returns whether a database exists. Throws CORRUPT if required files are missing. */
-export function findDatabase(directory: string): boolean {
+/** Completes an interrupted replacement of the directory, or creates it. */
+export function recoverFiles(directory: string): void {
   const preserved = preservedPath(directory)
   if (!existsSync(directory) && existsSync(preserved)) rename(preserved, directory)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
+}
+
+/** Returns whether a database exists. Throws CORRUPT if required files are missing. */
+export function findDatabase(directory: string): boolean {
+  recoverFiles(directory)
   const names = readdirSync(directory)
   const missing = (name: string): StoreError =>
-    new StoreError(
-      'CORRUPT',
-      `the database ${directory} has lost ${name}; check the disk, keep a copy of the ` +
-        'directory, and restore the missing files if possible',
-    )
+    new StoreError('CORRUPT', `the database ${directory} has lost ${name}; ${rebuildAdvice}`)
   if (!names.includes('CURRENT')) {
     // An interrupted first start leaves neither tables nor commits.
     if (names.some(isOfLaterStart)) throw missing('its file CURRENT')
     return false
   }
   const manifest = readFileSync(join(directory, 'CURRENT'), 'utf8').trimEnd()
-  if (!names.includes(manifest)) throw missing(`the file ${manifest.slice(0, 40)} named in CURRENT`)
+  if (!names.includes(manifest)) throw missing('its manifest, or the name of it in CURRENT')
   if (manifest !== firstManifest && !names.some(isLog)) throw missing('its write-ahead log')
   return true
 }
@@ -80,6 +82,15 @@ export function preserveFiles(directory: string): PreservedFiles {
       if (!isOlder) remove()
     },
   }
+}
+
+/** Replaces a closed database with another that has the same records. */
+export function replaceFiles(directory: string, built: string): void {
+  const preserved = preservedPath(directory)
+  rename(built, preserved)
+  rename(directory, `${preserved}.old`)
+  rename(preserved, directory)
+  rmSync(`${preserved}.old`, { recursive: true, force: true })
 }
 
 /**
@@ -117,7 +128,7 @@ function preservedPath(directory: string): string {
   return `${directory}.opening`
 }
 
-function isLog(name: string): boolean {
+export function isLog(name: string): boolean {
   return /^\d+\.log$/.test(name)
 }
 

@@ -14,6 +14,7 @@ import { nodeKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { codeOf } from '../system/failure.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
+import { rebuildAdvice } from './damage/damage.ts'
 import { derivedHashes } from './damage/ledger-check.ts'
 import type { Store } from './level.ts'
 import { StoreError, storeError } from './store-error.ts'
@@ -89,11 +90,7 @@ export function readMark(path: string): Mark | undefined {
   const value = decode(content, { bytesMax: markBytesMax })
   const found = value.ok ? shaped(markShape, value.value) : value
   if (!found.ok || found.value.check !== checkOf(found.value)) {
-    throw new StoreError(
-      'CORRUPT',
-      `the high-water mark ${path} is damaged; before continuing, ask the peers how much of ` +
-        'this ledger they have seen',
-    )
+    throw new StoreError('CORRUPT', `the high-water mark ${path} is damaged; ${rebuildAdvice}`)
   }
   const { origin, size, root: rootHash } = found.value
   return { origin, size, root: rootHash }

@@ -2,6 +2,7 @@
 // misread. `node/migrations` converts a database with a lower number.
 
 import type { Write } from '../../protocol/base/tables.ts'
+import type { Database } from './database.ts'
 import { ownNamespace, storedKey } from './keyspace.ts'
 import { openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError } from './store-error.ts'
@@ -11,12 +12,6 @@ export const currentLayout = 6
 
 /** A string describes a conversion that has begun. */
 export type Layout = number | string
-
-interface Database {
-  get(key: string): Promise<string | undefined>
-  put(key: string, value: string, options: { sync: boolean }): Promise<void>
-  keys(options: { limit: number }): AsyncIterable<string>
-}
 
 export const layoutKey = storedKey(ownNamespace, 'version')
 export const layoutTable = 'layout'
@@ -30,14 +25,15 @@ export function setLayout(value: Layout): Write {
 export async function readLayout(database: Database): Promise<Layout> {
   const stored = await database.get(layoutKey)
   if (stored === undefined) {
-    for await (const key of database.keys({ limit: 1 })) {
+    for (const key of await database.keys({ limit: 1 })) {
       throw new StoreError(
         'CORRUPT',
         `it has records (${key.slice(0, 40)}) but no version: it is damaged or not a gridnode ` +
           'database',
       )
     }
-    await database.put(layoutKey, sealRecord(layoutKey, currentLayout), { sync: true })
+    const value = sealRecord(layoutKey, currentLayout)
+    await database.batch([{ type: 'put', key: layoutKey, value }], { sync: true })
     return currentLayout
   }
   const layout = openRecord(layoutKey, stored)

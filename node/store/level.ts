@@ -1,51 +1,30 @@
-// The database: keyed records in one directory, written in atomic, synced commits. Only this file
-// uses LevelDB. Invariants: a commit is either entirely durable when `commit` returns or has no
-// effect. Commits are applied in call order. After a failed commit all further ones are rejected,
-// because the disk's state is unknown until the next start.
+// The store: keyed records in one directory, written in atomic, synced commits.
 //
-// LevelDB silently drops damaged parts of its files, so each commit writes a mark with the sum of
-// the checksums of all hot records, and deletes the previous mark. A surviving older mark indicates
-// a lost commit, a wrong sum a lost record, and fewer commits than in the commit count file a lost
-// tail. (Cold records belong to the ledger, whose Merkle tree detects losses.)
+// Invariants: a commit is either entirely durable when `commit` returns or has no effect. Commits
+// are applied in call order. After a failed commit all further ones are rejected, because the disk's
+// state is unknown until the next start.
 
-import { statfs } from 'node:fs/promises'
+import { rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { Level } from 'level'
 import { attachArchive } from '../../protocol/base/archive.ts'
-import { integer, record, shaped } from '../../protocol/base/shape.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
 import { syncDirectory } from '../system/files.ts'
 import { Listeners } from '../system/listeners.ts'
 import { attachRanges, type ReadRange } from './archive-range.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
-import {
-  DamageError,
-  damageOf,
-  firstDamage,
-  isCorrupt,
-  type Damage,
-  type Scan,
-} from './damage/damage.ts'
-import { firstLedgerDamage } from './damage/ledger-check.ts'
+import { markKey, readHot, sumModulus, survey, type Checks, type Survey } from './commit-marks.ts'
+import { copyAll, copyVerified, type Copied } from './copy-records.ts'
+import { damageOf, isCorrupt, type Damage, type Scan } from './damage/damage.ts'
 import { recordScan } from './damage/record-scan.ts'
-import { fileScan } from './damage/table-check.ts'
-import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
+import { fileScan, requireWellFormed } from './damage/table-check.ts'
+import { findDatabase, preserveFiles, replaceFiles, type PreservedFiles } from './database-files.ts'
+import { openUnchecked, type Database, type Operation } from './database.ts'
 import { diskBudgetOf } from './disk-budget.ts'
-import {
-  boundsOf,
-  hotRanges,
-  hotTableOf,
-  innerKey,
-  isHot,
-  isStored,
-  namespaceOf,
-  ownNamespace,
-  storedKey,
-} from './keyspace.ts'
+import { innerKey, isHot, isStored, namespaceOf, storedKey } from './keyspace.ts'
 import { currentLayout, layoutKey, layoutTable, readLayout, type Layout } from './layout.ts'
 import { pointReads, type PointReads } from './point-reads.ts'
-import { openPurges, type Compacting } from './purge.ts'
-import { checksumOf, damageAt, isSealed, openRecord, sealRecord } from './sealed-record.ts'
+import { openPurges } from './purge.ts'
+import { checksumOf, isSealed, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
 export interface Store {
@@ -54,7 +33,7 @@ export interface Store {
   /** Commits atomically and durably. Writes to volatile tables are ignored. */
   commit(writes: readonly Write[]): Promise<void>
   get(table: string, key: string): Promise<unknown>
-  /** Records with from ≤ key < to, in byte order of their keys, from one snapshot. */
+  /** Records with from ≤ key < to, in byte order of their keys, as of one moment. */
   range(
     table: string,
     from: string,
@@ -84,19 +63,13 @@ interface Inspection {
   purge(): Promise<void>
 }
 
-export interface Copied {
-  /** Number of the last commit in the copy. */
-  readonly commits: number
-  readonly records: number
-}
-
-const pageSize = 1_000
-
 export interface OpenOptions {
   /** Opens a database that has lost its newest commits. Only for starting a new epoch. */
   readonly acceptLostCommits?: boolean
   /** The files are a disposable copy, so they need not be preserved while the database opens. */
   readonly isCopy?: boolean
+  /** Also opens files on which LevelDB may abort the process. */
+  readonly allowDamage?: boolean | undefined
 }
 
 export interface OpenedDatabase {
@@ -105,6 +78,11 @@ export interface OpenedDatabase {
   readonly commits: number
   /** Set if the records need a migration. */
   readonly outdatedLayout?: Layout
+  /**
+   * Replaces the files with a copy of their records, and `store` with the returned one. The files of
+   * earlier releases may have versions of a key that the next compaction would reorder (database.ts).
+   */
+  readonly rewrite?: () => Promise<Store>
 }
 
 /**
@@ -121,20 +99,18 @@ export async function openDatabase(
   options: OpenOptions,
 ): Promise<OpenedDatabase> {
   let preserved: PreservedFiles | undefined
-  let database: Level | undefined
+  let database: Database | undefined
   let commits: CommitCount | undefined
   try {
     const exists = findDatabase(directory)
+    if (exists && !options.allowDamage) await requireWellFormed(directory)
     preserved = exists && !options.isCopy ? preserveFiles(directory) : undefined
     // Opening the database creates a missing parent, or reports why it cannot.
     const disk = await statfs(exists ? directory : dirname(directory)).catch(() => undefined)
-    database = new Level(directory, {
-      keyEncoding: 'utf8',
-      valueEncoding: 'utf8',
+    database = await openUnchecked(directory, {
       createIfMissing: !exists,
       ...(disk && { writeBufferSize: diskBudgetOf(disk).writeBufferBytes }),
     })
-    await database.open()
     const layout = await readLayout(database)
     const checks = new Map<string, number>()
     const found = await survey(database, directory, checks)
@@ -142,10 +118,12 @@ export async function openDatabase(
     if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
     preserved?.drop()
+    const [source, store] = [database, storeOn(database, directory, { found, checks, commits })]
     return {
-      store: storeOn(database, directory, { found, checks, commits }),
+      store,
       commits: found.mark.sequence,
       ...(layout !== currentLayout && { outdatedLayout: layout }),
+      rewrite: () => rewrite(source, store, options),
     }
   } catch (cause) {
     const error = storeError(cause, `opening the database ${directory}`)
@@ -155,6 +133,23 @@ export async function openDatabase(
     else preserved?.restore()
     throw error
   }
+}
+
+async function rewrite(database: Database, store: Store, options: OpenOptions): Promise<Store> {
+  const directory = database.location
+  const built = `${directory}.new`
+  const remove = (): Promise<void> => rm(built, { recursive: true, force: true })
+  try {
+    await remove()
+    await copyAll(database, built)
+    await store.close()
+    replaceFiles(directory, built)
+  } catch (error) {
+    await remove()
+    if (options.allowDamage && isCorrupt(storeError(error, ''))) return store
+    throw storeError(error, `rewriting the database ${directory}`)
+  }
+  return openStore(directory, options)
 }
 
 function requireCommits(directory: string, found: number, counted: number): void {
@@ -170,7 +165,7 @@ function requireCommits(directory: string, found: number, counted: number): void
 }
 
 function storeOn(
-  database: Level,
+  database: Database,
   directory: string,
   { found, checks, commits }: { found: Survey; checks: Checks; commits: CommitCount },
 ): Store {
@@ -185,7 +180,7 @@ function storeOn(
   const reads = pointReads(database, (error) =>
     scanError.resolve(failed(error, `scanning the database ${directory}`)),
   )
-  const { afterCommit, purge } = openPurges(database as Level & Compacting)
+  const { afterCommit, purge } = openPurges(database)
   let { oldestMark } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
@@ -278,14 +273,14 @@ function storeOn(
     },
     async close() {
       await tail.catch(() => undefined)
-      commits.close()
+      if (database.isOpen()) commits.close()
       await database.close()
     },
   }
 }
 
 function archiveIn(
-  database: Level,
+  database: Database,
   reads: PointReads,
   failed: (error: unknown) => StoreError,
 ): { read: (key: string) => unknown; range: ReadRange } {
@@ -300,10 +295,8 @@ function archiveIn(
     },
     async range({ after, before }, limit) {
       try {
-        const found = await database
-          .iterator({ gt: stored(after), lt: stored(before), limit })
-          .all()
-        return found.map(([key, value]) => [innerKey(key), openRecord(key, value)])
+        await using found = await database.iterate({ gt: stored(after), lt: stored(before), limit })
+        return (await found.all()).map(([key, value]) => [innerKey(key), openRecord(key, value)])
       } catch (error) {
         throw failed(error)
       }
@@ -311,188 +304,18 @@ function archiveIn(
   }
 }
 
-/** Opens a disposable copy of a database, without any of the checks. */
-export async function openUnchecked(
-  directory: string,
-): Promise<Level & { getProperty(name: string): string }> {
-  const database = new Level(directory, { createIfMissing: false })
-  await database.open()
-  return database as Awaited<ReturnType<typeof openUnchecked>>
-}
-
-async function copyVerified(database: Level, target: string): Promise<Copied> {
-  const file = await firstDamage(fileScan(database.location))
-  if (file) throw new DamageError(file)
-  const copied = await copyAll(database, target, (key) => {
-    throw new DamageError(damageAt(key))
-  })
-  // Only the commit mark and the Merkle tree show that no record is missing.
-  await using copy = await openUnchecked(target)
-  await survey(copy, database.location)
-  const reads = pointReads(copy)
-  const damage = await firstLedgerDamage({
-    get: (table, key) => reads.get(storedKey(namespaceOf(table), key)),
-  })
-  if (damage) throw new DamageError(damage)
-  return copied
-}
-
-/** Copies all intact records. An iterator reads a snapshot taken when it was created. */
-export async function copyAll(
-  database: Level,
-  directory: string,
-  onDamaged: (key: string) => void,
-): Promise<Copied> {
-  const copy = new Level(directory, {
-    keyEncoding: 'utf8',
-    valueEncoding: 'utf8',
-    errorIfExists: true,
-  })
-  await copy.open()
-  const iterator = database.iterator()
-  let [commits, records] = [0, 0]
-  try {
-    for (;;) {
-      const found = await iterator.nextv(pageSize)
-      if (found.length === 0) break
-      const batch: Operation[] = []
-      for (const [key, value] of found) {
-        if (key.startsWith(markKeys)) commits = Number(key.slice(markKeys.length))
-        if (isSealed(key, value)) batch.push({ type: 'put', key, value })
-        else onDamaged(key)
-      }
-      records += batch.length
-      await copy.batch(batch)
-    }
-    // A synced write also flushes all earlier writes.
-    await copy.batch([{ type: 'del', key: markKey(0) }], { sync: true })
-  } finally {
-    await iterator.close()
-    await copy.close()
-  }
-  syncDirectory(directory)
-  return { commits, records }
-}
-
-type Operation =
-  | { readonly type: 'put'; readonly key: string; readonly value: string }
-  | { readonly type: 'del'; readonly key: string }
-
 async function* recordsIn(
-  database: Level,
+  database: Database,
   first: string,
   end: string,
   onDamaged?: OnDamaged,
 ): AsyncIterable<readonly [string, unknown]> {
   try {
-    for await (const [key, value] of database.iterator({ gte: first, lt: end })) {
+    for await (const [key, value] of await database.iterate({ gte: first, lt: end })) {
       if (onDamaged && !isSealed(key, value)) onDamaged(innerKey(key))
       else yield [innerKey(key), openRecord(key, value)]
     }
   } catch (error) {
     throw storeError(error, 'reading the database')
   }
-}
-
-/** Tables share iterators, because each one skips all the deleted records that follow its range. */
-async function readHot(
-  database: Level,
-  visit: (table: string, key: string, value: string) => void,
-): Promise<void> {
-  for (const { first, end } of hotRanges()) {
-    await readPages(database, { gte: first, lt: end }, (page) => {
-      for (const [key, value] of page) {
-        const table = hotTableOf(key)
-        if (table !== undefined) visit(table, key, value)
-      }
-    })
-  }
-}
-
-async function readPages(
-  database: Level,
-  range: { readonly gte: string; readonly lt: string },
-  visit: (page: readonly [key: string, value: string][]) => void,
-): Promise<void> {
-  try {
-    await using iterator = database.iterator({ ...range, highWaterMarkBytes: 2 ** 20 })
-    for (let page; (page = await iterator.nextv(pageSize)).length > 0;) visit(page)
-  } catch (error) {
-    throw storeError(error, 'reading the database')
-  }
-}
-
-interface Mark {
-  readonly sequence: number
-  /** Number of hot records. `sum` is the sum of their checksums. */
-  readonly count: number
-  readonly sum: number
-}
-
-interface Survey {
-  readonly mark: Mark
-  /** The sequence number of the oldest mark. The next commit deletes all marks from there on. */
-  readonly oldestMark: number
-}
-
-/** The checksum of each hot record, by stored key. */
-type Checks = Map<string, number>
-
-const whole = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
-const markShape = record({ sequence: whole, count: whole, sum: whole })
-/** The sum of a million 32-bit checksums stays below this; larger sums wrap around. */
-const sumModulus = 2 ** 52
-
-/** Checks every mark and every hot record. Throws CORRUPT if any is missing. */
-async function survey(database: Level, directory: string, checks?: Checks): Promise<Survey> {
-  const { mark, oldestMark } = await readMarks(database, directory)
-  let [count, sum] = [0, 0]
-  await readHot(database, (_, key, value) => {
-    const check = checksumOf(value)
-    checks?.set(key, check)
-    count += 1
-    sum = (sum + check) % sumModulus
-  })
-  if (count !== mark.count || sum !== mark.sum) {
-    throw lost(
-      directory,
-      `commit ${mark.sequence} left ${mark.count} records, but ${count} were found`,
-    )
-  }
-  return { mark, oldestMark }
-}
-
-async function readMarks(database: Level, directory: string): Promise<Survey> {
-  const { first, end } = boundsOf(ownNamespace)
-  let last: Mark | undefined
-  let oldestMark = 1
-  await readPages(database, { gte: first, lt: end }, (page) => {
-    for (const [stored, sealed] of page) {
-      const [key, value] = [innerKey(stored), openRecord(stored, sealed)]
-      if (!key.startsWith(markPrefix)) continue
-      const mark = shaped(markShape, value)
-      if (!mark.ok) throw lost(directory, `the mark ${key} is ${mark.refusal.detail}`)
-      if (last && mark.value.sequence !== last.sequence + 1) {
-        throw lost(directory, `commit ${last.sequence + 1} is missing`)
-      }
-      if (!last) oldestMark = mark.value.sequence
-      last = mark.value
-    }
-  })
-  return { mark: last ?? { sequence: 0, count: 0, sum: 0 }, oldestMark }
-}
-
-function lost(directory: string, what: string): StoreError {
-  return new StoreError(
-    'CORRUPT',
-    `the database ${directory} has lost records (${what}); check the disk, keep a copy of the ` +
-      "directory, and run 'gridnode admin repair --rebuild'",
-  )
-}
-
-const markPrefix = 'commit/'
-const markKeys = storedKey(ownNamespace, markPrefix)
-
-function markKey(sequence: number): string {
-  return storedKey(ownNamespace, `${markPrefix}${String(sequence).padStart(16, '0')}`)
 }

@@ -2,18 +2,10 @@
 // they exist, pass through a filter (key-filter.ts).
 
 import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
+import type { Database } from './database.ts'
 import { keyFilter } from './key-filter.ts'
 import { boundsOf, namespaceOf } from './keyspace.ts'
 import { openRecord } from './sealed-record.ts'
-
-interface Database {
-  get(key: string): Promise<string | undefined>
-  getSync(key: string): string | undefined
-  readonly status: string
-  keys(range: { gte?: string; gt?: string; lt?: string; lte?: string; limit?: number }): {
-    all(): Promise<string[]>
-  }
-}
 
 /** All keys are stored keys. */
 export interface PointReads {
@@ -33,26 +25,29 @@ function isFiltered(key: string): boolean {
 }
 
 /** `onScanError` receives the first error of the background scan that fills the filter. */
-export function pointReads(database: Database, onScanError?: (error: unknown) => void): PointReads {
+export function pointReads(
+  database: Pick<Database, 'get' | 'getSync' | 'isOpen' | 'keys'>,
+  onScanError?: (error: unknown) => void,
+): PointReads {
   let hasFailed = false
   const scanFailed = (error: unknown): void => {
-    if (!hasFailed && database.status === 'open') onScanError?.(error)
+    if (!hasFailed && database.isOpen()) onScanError?.(error)
     hasFailed = true
   }
   const filter = keyFilter(async (after, limit) => {
     for (const { first, end } of filteredRanges) {
       if (after >= end) continue
       const from = after < first ? { gte: first } : { gt: after }
-      const last = (await database.keys({ ...from, lt: end, limit }).all()).at(-1)
+      const last = (await database.keys({ ...from, lt: end, limit })).at(-1)
       if (last === undefined) continue
       // An iterator skips damaged blocks, and reports them only if it reaches the end of its range.
-      const keys = await database.keys({ ...from, lte: last }).all()
+      const keys = await database.keys({ ...from, lte: last })
       return keys.at(-1) === last ? keys : [...keys, last]
     }
     return []
   })
   const isAbsent = (key: string): boolean =>
-    database.status === 'open' && isFiltered(key) && !filter.mayHave(key)
+    database.isOpen() && isFiltered(key) && !filter.mayHave(key)
   const opened = (key: string, value: string | undefined): unknown => {
     if (value !== undefined) return openRecord(key, value)
     if (isFiltered(key)) filter.missed().catch(scanFailed)

@@ -2,18 +2,14 @@
 // the values of their variables, until it happens to compact their keys.
 
 import type { Write } from '../../protocol/base/tables.ts'
+import type { Database } from './database.ts'
 import { boundsOf, namespaceOf } from './keyspace.ts'
 
 const table = 'hostJobs'
 /** A purge rewrites some megabytes, so one covers all the deletions of this time. */
 export const purgeIntervalMs = 5 * 60_000
 
-export interface Compacting {
-  compactRange(first: string, last: string): Promise<void>
-  batch(operations: { type: 'del'; key: string }[]): Promise<void>
-}
-
-export function openPurges(database: Compacting) {
+export function openPurges(database: Database) {
   // The previous process may have ended before its last purge.
   let isDue = true
   return {

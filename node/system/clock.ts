@@ -1,6 +1,6 @@
 // The only interface to time. All timers go through it, so that tests can observe them.
 
-import { setTimeout as delay } from 'node:timers/promises'
+import { setImmediate, setTimeout as delay } from 'node:timers/promises'
 
 export interface Timer {
   stop(): void
@@ -37,6 +37,11 @@ export const clock = {
   /** Returns monotonic milliseconds, for durations within one process. */
   monotonicMs(): number {
     return performance.now()
+  },
+
+  /** Resolves when the event loop has handled the pending events. */
+  nextTurn(): Promise<void> {
+    return setImmediate()
   },
 
   /** Resolves after `milliseconds`, or rejects with the signal's reason when it is aborted. */

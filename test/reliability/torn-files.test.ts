@@ -31,8 +31,8 @@ const t = suite('damaged database files')
 const flipsPerFile = 20
 const blockBytes = 512
 const program = join(import.meta.dirname, 'programs', 'try-damage.ts')
-/** The child process that runs the attempts in turn. It is replaced if an attempt kills it. */
-const trials: { child: ChildProcess | undefined; ended: number } = { child: undefined, ended: 0 }
+/** The child process that runs the attempts in turn. LevelDB must not abort it. */
+const trials: { child?: ChildProcess } = {}
 
 t.after(() => {
   trials.child?.stdin?.end()
@@ -56,8 +56,6 @@ type Ending =
   /** The damage was detected when the ledger's entries were read. The head was correct. */
   | { readonly kind: 'unreadable'; readonly error: Said }
   | { readonly kind: 'continued'; readonly size: number }
-  /** LevelDB aborted the process, so no statement was issued. */
-  | { readonly kind: 'gave up' }
 
 type Said = Pick<StoreError, 'code' | 'message'>
 
@@ -94,8 +92,7 @@ async function tryDamage(
   told: readonly Told[],
   scratch: string,
 ): Promise<Ending> {
-  // A new process restarts the numbering of its exports.
-  const own = join(scratch, `trials-${trials.ended}`)
+  const own = join(scratch, 'trials')
   mkdirSync(own, { recursive: true })
   const line = `${JSON.stringify({ directory, told, scratch: own } satisfies Attempt)}\n`
   trials.child ??= spawn(process.execPath, [program], { stdio: ['pipe', 'pipe', 'ignore'] })
@@ -110,12 +107,7 @@ async function tryDamage(
     child.stdin!.write(line)
   })
   child.removeAllListeners('exit')
-  if (!outcome) {
-    trials.child = undefined
-    trials.ended += 1
-    assert.equal(child.signalCode, 'SIGABRT')
-    return { kind: 'gave up' }
-  }
+  if (!outcome) throw new Error(`the process has ended with ${child.signalCode}`)
   if (outcome.kind === 'failed') throw new Error(outcome.message)
   if (outcome.kind === 'continued') return outcome
   const { kind, code, message } = outcome
@@ -193,12 +185,11 @@ for (const counted of [true, false]) {
     const last = lastOf(told)
     const closed = endings.filter(({ kind }) => kind === 'closed').length
     const unreadable = endings.filter(({ kind }) => kind === 'unreadable').length
-    const gaveUp = endings.filter(({ kind }) => kind === 'gave up').length
     const harmless = endings.filter(({ kind }) => kind === 'continued').length
     const shorter = endings.filter((one) => one.kind === 'continued' && one.size < last).length
     process.stdout.write(
       `  ${endings.length} damages: ${closed} kept it closed, ${unreadable} ` +
-        `were found when entries were read, ${gaveUp} made LevelDB give up, ${harmless} harmed ` +
+        `were found when entries were read, ${harmless} harmed ` +
         `no acknowledged entry (${shorter} lost unmarked entries at the end)\n`,
     )
     assert.ok(closed > 0)

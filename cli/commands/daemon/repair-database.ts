@@ -61,6 +61,7 @@ async function runRebuild(context: Context): Promise<number> {
   const done = await rebuild(resolve(context.directory), { discard: context.args.flag('discard') })
   return printLines(context, done, [
     `${plural(done.records, 'record')} copied; the old database is in ${done.replaced}`,
+    ...(done.surplus > 0 ? [`${plural(done.surplus, 'record')} had returned after deletion`] : []),
     ...done.discarded.map((kind) => `damaged ${kind} were discarded`),
     done.missing === 0
       ? 'the ledger is complete; start the daemon'

@@ -1,17 +1,19 @@
 // Replaces the database of a stopped site with a copy of its intact records, because LevelDB cannot
-// remove a malformed block. No commit is lost, so the site stays in its epoch.
+// remove a malformed block, and recreates the files that can be derived. No commit is lost, so the site stays in its epoch.
 //
 // Invariants: the old database is preserved. The copy has every resident record. It may lack ledger
 // records, which the daemon repairs, and other records only with the administrator's consent.
 
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { isoTime } from '../../../protocol/base/months.ts'
 import { openDamageCheck, type CheckState } from '../../ledger/damage/damage-check.ts'
-import { commitCountPath } from '../../store/commit-count.ts'
+import { commitCountPath, openCommitCount } from '../../store/commit-count.ts'
 import { isCorrupt } from '../../store/damage/damage.ts'
 import { salvage } from '../../store/damage/salvage.ts'
-import { findDatabase } from '../../store/database-files.ts'
+import { deleteSurplus } from '../../store/damage/surplus-records.ts'
+import { isLog, recoverFiles } from '../../store/database-files.ts'
+import { markName, readMark } from '../../store/high-water-mark.ts'
 import { openStore } from '../../store/level.ts'
 import { StoreError, storeError } from '../../store/store-error.ts'
 import { clock } from '../../system/clock.ts'
@@ -30,6 +32,8 @@ export interface Rebuilt {
   readonly missing: number
   /** The kinds of records of which some were discarded. */
   readonly discarded: readonly string[]
+  /** Number of deleted records that had returned, and were deleted again. */
+  readonly surplus: number
   /** The directory with the old database. */
   readonly replaced: string
 }
@@ -56,20 +60,30 @@ export async function rebuild(
   const [source, target] = [join(directory, held.database), join(work, 'db')]
   try {
     rmSync(work, { recursive: true, force: true })
-    if (!findDatabase(source)) throw new StoreError('CORRUPT', `${source} is empty`)
+    recoverFiles(source)
+    if (!readdirSync(source).some(isLog))
+      throw new StoreError('CORRUPT', `${source} has lost its write-ahead log`)
     const { records, commits, incomplete } = await salvage(
       { source, scratch: join(work, 'old') },
       target,
     )
-    if (commits < (readLeader(directory)?.commit ?? 0)) {
+    const count = openCommitCount(source)
+    count.close()
+    if (commits < Math.max(1, count.last, readLeader(directory)?.commit ?? 0)) {
       throw new StoreError('CORRUPT', 'its latest commits are lost')
     }
+    const hasMark = isMarkUsable(directory)
+    if (!hasMark && count.last === 0)
+      throw new StoreError('CORRUPT', 'nothing shows that it has the latest commits')
+    const surplus = (await deleteSurplus(target)).length
     const state = await checkCopy(target)
     const discarded = requireDiscardable(incomplete, discard)
     await protectAndSync(target)
     const replaced = await replaceDatabase(directory, held, { target, commits })
+    // The count has proven what the mark would. The daemon writes a new one before it publishes.
+    if (!hasMark) renameSync(join(directory, markName), join(replaced, markName))
     writeCheckState(directory, state)
-    return { records, missing: state.found.length, discarded, replaced }
+    return { records, missing: state.found.length, discarded, surplus, replaced }
   } catch (cause) {
     const error = cause instanceof Problem ? cause : storeError(cause, `rebuilding ${source}`)
     if (!isCorrupt(error)) throw error
@@ -82,6 +96,16 @@ export async function rebuild(
   } finally {
     rmSync(work, { recursive: true, force: true })
     held.release()
+  }
+}
+
+function isMarkUsable(directory: string): boolean {
+  try {
+    readMark(join(directory, markName))
+    return true
+  } catch (error) {
+    if (!isCorrupt(error)) throw error
+    return false
   }
 }
 

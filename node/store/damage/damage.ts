@@ -22,6 +22,7 @@ export type Scan = (
   cursor: string,
 ) => Promise<{ readonly damage: readonly Damage[]; readonly next: string | undefined }>
 
+export const rebuildAdvice = "check the disk, and run 'gridnode admin repair --rebuild'"
 export const databaseFiles = 'files'
 export const unknownDamage: Damage = { table: '', key: '' }
 

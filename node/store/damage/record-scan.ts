@@ -1,23 +1,16 @@
 // Verifies the checksums of the records of all tables, one page at a time.
 
+import type { Database } from '../database.ts'
 import { damageAt, isSealed } from '../sealed-record.ts'
 import { storeError } from '../store-error.ts'
 import { isCorrupt, unknownDamage, type Damage, type Scan } from './damage.ts'
-
-interface Database {
-  iterator(options: { gt: string; highWaterMarkBytes: number }): {
-    nextv(size: number): Promise<[string, string][]>
-    seek(key: string): void
-    close(): Promise<void>
-  }
-}
 
 const pageSize = 2_000
 const afterAllKeys = '\u{10ffff}'
 
 export function recordScan(database: Database): Scan {
   return async (cursor) => {
-    const iterator = database.iterator({ gt: cursor, highWaterMarkBytes: 2 ** 21 })
+    await using iterator = await database.iterate({ gt: cursor })
     const damage: Damage[] = []
     let next: string | undefined
     try {
@@ -37,8 +30,6 @@ export function recordScan(database: Database): Scan {
       const error = storeError(cause, 'checking the database')
       if (!isCorrupt(error)) throw error
       damage.push(unknownDamage)
-    } finally {
-      await iterator.close()
     }
     return { damage, next }
   }

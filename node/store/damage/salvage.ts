@@ -4,13 +4,15 @@
 import { copyFile, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { coldLedgerTables } from '../../../protocol/rules/ledger/tables.ts'
+import { copyAll, type Copied } from '../copy-records.ts'
 import { sharedTables } from '../database-copy.ts'
+import { openUnchecked, recreateManifest } from '../database.ts'
 import { boundsOf, namespaceOf, storedKey, storedTables } from '../keyspace.ts'
-import { copyAll, openUnchecked, type Copied } from '../level.ts'
 import { damageAt, isSealed, openRecord } from '../sealed-record.ts'
 import { StoreError, storeError } from '../store-error.ts'
 import type { RecordReader } from './damage.ts'
 import { checkTable, isProvable, tableFiles, type DamagedBlock } from './table-check.ts'
+import { isManifestIntact } from './table-format.ts'
 
 interface Paths {
   readonly source: string
@@ -48,8 +50,9 @@ export async function openReadOnly(
 export async function salvage(paths: Paths, target: string): Promise<Salvaged> {
   await linkFiles(paths)
   const damaged = await blankMalformed(paths)
+  if (!(await hasManifest(paths.scratch))) await recreateManifest(paths.scratch)
   await using database = await openUnchecked(paths.scratch)
-  const listing = database.getProperty('leveldb.sstables')
+  const listing = database.listFiles()
   const affected = new Set<string>()
   for (const [name, blocks] of damaged) {
     for (const block of blocks) {
@@ -58,7 +61,7 @@ export async function salvage(paths: Paths, target: string): Promise<Salvaged> {
       for (const entry of block.entries) {
         const [key, value] = [String(entry.key), String(entry.value)]
         if (coldLedgerTables.has(damageAt(key).table) && isSealed(key, value))
-          await database.put(key, value)
+          await database.batch([{ type: 'put', key, value }])
       }
     }
   }
@@ -67,6 +70,14 @@ export async function salvage(paths: Paths, target: string): Promise<Salvaged> {
     ...copied,
     incomplete: [...affected].filter((table) => table !== '' && !isProvable(table)),
   }
+}
+
+/** An intact manifest is used, because only it shows that a table file is missing. */
+async function hasManifest(directory: string): Promise<boolean> {
+  const names = await readdir(directory)
+  const current = names.includes('CURRENT') && (await readFile(join(directory, 'CURRENT'), 'utf8'))
+  const name = names.find((one) => `${one}\n` === current)
+  return name !== undefined && isManifestIntact(await readFile(join(directory, name)))
 }
 
 /** The index of a file does not bound its first and last block, but LevelDB's list of files does. */

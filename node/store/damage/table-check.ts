@@ -9,7 +9,8 @@ import { coldLedgerTables } from '../../../protocol/rules/ledger/tables.ts'
 import { codeOf } from '../../system/failure.ts'
 import { isHot } from '../keyspace.ts'
 import { damageAt, isSealed } from '../sealed-record.ts'
-import { databaseFiles, type Scan } from './damage.ts'
+import { StoreError } from '../store-error.ts'
+import { databaseFiles, rebuildAdvice, type Scan } from './damage.ts'
 import {
   blockEntries,
   isBlockIntact,
@@ -51,6 +52,20 @@ export function fileScan(directory: string): Scan {
       if (codeOf(error) !== 'ENOENT') throw error
     }
     return { damage: [], next: name }
+  }
+}
+
+/** LevelDB may compact any file as soon as it is open. @throws StoreError CORRUPT */
+export async function requireWellFormed(directory: string): Promise<void> {
+  for (const name of await tableFiles(directory)) {
+    const path = join(directory, name)
+    // Another process may have the database open, which opening it then reports.
+    const file = await readFile(path).catch((error: unknown) => {
+      if (codeOf(error) !== 'ENOENT') throw error
+    })
+    const { blocks = [], part } = file ? checkTable(file) : {}
+    if (part === 'index' || blocks.some(({ isWellFormed }) => !isWellFormed))
+      throw new StoreError('CORRUPT', `the database file ${path} is damaged; ${rebuildAdvice}`)
   }
 }
 

@@ -1,4 +1,4 @@
-// Decodes the parts of LevelDB's table files that locate and verify blocks. Each decoder throws a
+// Decodes the parts of LevelDB's files that locate and verify blocks. Each decoder throws a
 // RangeError for malformed input.
 
 export interface BlockHandle {
@@ -35,21 +35,48 @@ export function readHandle(bytes: Buffer): BlockHandle {
   return { offset: input.varint(), size: input.varint() }
 }
 
-const crcTable = Int32Array.from({ length: 256 }, (_, byte) => {
-  let crc = byte
+/** The CRC-32C of each byte, followed by 0 to 7 zero bytes. Every start checks all files. */
+const crcTable = new Int32Array(8 * 256)
+for (let at = 0; at < crcTable.length; at++) {
+  let crc = at < 256 ? at : crcTable[at - 256]!
   for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0)
-  return crc
-})
+  crcTable[at] = crc
+}
 
-/** Compares the block with its masked CRC-32C. */
+function maskedCrc(file: Buffer, start: number, end: number): number {
+  let [crc, at] = [-1, start]
+  for (; at + 8 <= end; at += 8) {
+    crc =
+      crcTable[1792 + ((crc ^ file[at]!) & 255)]! ^
+      crcTable[1536 + (((crc >>> 8) ^ file[at + 1]!) & 255)]! ^
+      crcTable[1280 + (((crc >>> 16) ^ file[at + 2]!) & 255)]! ^
+      crcTable[1024 + ((crc >>> 24) ^ file[at + 3]!)]! ^
+      crcTable[768 + file[at + 4]!]! ^
+      crcTable[512 + file[at + 5]!]! ^
+      crcTable[256 + file[at + 6]!]! ^
+      crcTable[file[at + 7]!]!
+  }
+  for (; at < end; at++) crc = crcTable[(crc ^ file[at]!) & 255]! ^ (crc >>> 8)
+  return (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0
+}
+
 export function isBlockIntact(file: Buffer, { offset, size }: BlockHandle): boolean {
-  if (offset + size + trailerBytes > file.length) return false
-  let crc = -1
-  for (let at = offset; at <= offset + size; at++)
-    crc = crcTable[(crc ^ file[at]!) & 255]! ^ (crc >>> 8)
-  return (
-    (((~crc >>> 15) | (~crc << 17)) + 0xa282ead8) >>> 0 === file.readUInt32LE(offset + size + 1)
-  )
+  const end = offset + size + 1
+  return end + 4 <= file.length && maskedCrc(file, offset, end) === file.readUInt32LE(end)
+}
+
+/** A manifest consists of records with a checksum, a length and a type, in blocks of 32 KiB. */
+export function isManifestIntact(file: Buffer): boolean {
+  const [headerBytes, blockBytes] = [7, 2 ** 15]
+  let at = 0
+  while (at + headerBytes <= file.length) {
+    const end = at + headerBytes + file.readUInt16LE(at + 4)
+    if (end > file.length || maskedCrc(file, at + 6, end) !== file.readUInt32LE(at)) return false
+    if (end === file.length) return true
+    const left = -end & (blockBytes - 1)
+    at = left < headerBytes ? end + left : end
+  }
+  return false
 }
 
 /** Yields the entries of a data or index block. Its restart points are checked at the end. */

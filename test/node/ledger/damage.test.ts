@@ -146,10 +146,8 @@ async function recoverFromFlips(ctx: Context, from: number): Promise<unknown[]> 
       await recovered(ctx, path)
       continue
     }
-    // LevelDB may abort when it reads such a block, so the manual requires a rebuild.
-    const store = await openStore(path)
-    await assert.rejects(store.copyTo(`${path}.backup`), /the database file .* is damaged/)
-    await store.close()
+    // LevelDB may abort when it reads such a block.
+    await assert.rejects(openStore(path), /the database file .* is damaged/)
     await assertRepairable(await opened(ctx, await rebuilt(path)), `${path}.good`)
   }
   return all

@@ -34,6 +34,7 @@ t('contains the config, keys and templates, but not the root key or other files'
   }
   symlinkSync(join(directory, 'job-defaults'), join(directory, 'templates/linked.sh'))
   const store = {
+    get: async () => undefined,
     async copyTo(path: string) {
       mkdirSync(path, { recursive: true })
       return { commits: 7, records: 3 }

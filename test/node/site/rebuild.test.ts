@@ -1,11 +1,14 @@
 // Tests damage outside the ledger: what a rebuild refuses to lose, and what the daemon rewrites.
 
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DamageWatch } from '../../../node/site/damage/damage-watch.ts'
 import { rebuild } from '../../../node/site/damage/rebuild.ts'
 import { init } from '../../../node/site/enroll.ts'
+import { openUnchecked } from '../../../node/store/database.ts'
+import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
 import { openStore } from '../../../node/store/level.ts'
+import { sealRecord } from '../../../node/store/sealed-record.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -69,3 +72,80 @@ t('a resident record is rewritten from memory, unless it differs from the commit
   assert.equal((await watch.repair([])).remaining, 0)
   assert.equal(await store.get('outbox', '300'), sha256Hex('300'))
 })
+
+/** A stopped site whose `outbox` has 400 records. */
+const intact = (ctx: Context) => damaged(ctx, 'outbox', () => {})
+
+async function outboxOf(database: string): Promise<string[]> {
+  const store = await openStore(database)
+  const tables = await store.loadAll().finally(() => store.close())
+  return [...tables.get('outbox')!.keys()]
+}
+
+t('a file on which LevelDB may abort is named before it is opened', async (ctx) => {
+  const { database } = await damaged(ctx, 'receipts', 'block')
+  await assert.rejects(openStore(database), /database file .*\d+\.ldb is damaged.* --rebuild/)
+})
+
+t('CURRENT and the manifest are derived from the other files', async (ctx) => {
+  const { directory, database } = await intact(ctx)
+  for (const pattern of [/^CURRENT/, /^MANIFEST/]) {
+    for (const spoil of [
+      (path: string) => writeFileSync(path, ''),
+      (path: string) => writeFileSync(path, readFileSync(path).with(10, 0xff)),
+      (path: string) => rmSync(path),
+    ]) {
+      spoil(
+        join(
+          database,
+          readdirSync(database).find((name) => pattern.test(name))!,
+        ),
+      )
+      await assert.rejects(openStore(database), /--rebuild/)
+      rmSync((await rebuild(directory, { discard: false })).replaced, { recursive: true })
+      assert.equal((await outboxOf(database)).length, 400)
+    }
+  }
+})
+
+t('a rebuild refuses a database that has lost its last commit', async (ctx) => {
+  const { directory, database } = await intact(ctx)
+  const store = await openStore(database)
+  await store.commit([{ table: 'receipts', key: 'a', value: 1 }]).finally(() => store.close())
+  writeFileSync(
+    join(
+      database,
+      readdirSync(database).findLast((one) => one.endsWith('.log'))!,
+    ),
+    '',
+  )
+  await assert.rejects(rebuild(directory, { discard: true }), /Restore a backup/)
+})
+
+for (const [unarchived, surplus] of [
+  [0, 5],
+  [1, 6],
+  [2, 7],
+  [3, undefined],
+] as const) {
+  t(`deleted records that have returned, ${unarchived} of them not archived`, async (ctx) => {
+    const { directory, database } = await intact(ctx)
+    const keys = Array.from({ length: 5 + unarchived }, (_, at) => `returned ${at}`)
+    {
+      await using raw = await openUnchecked(database)
+      const stored = [
+        ...keys.map((key) => storedKey(namespaceOf('outbox'), key)),
+        ...keys.slice(0, 5).map((key) => storedKey(namespaceOf('archive'), `outbox/${key}`)),
+      ]
+      await raw.batch(stored.map((key) => ({ type: 'put', key, value: sealRecord(key, 1) })))
+    }
+    await assert.rejects(openStore(database), /deleted records present.* --rebuild/)
+    const rebuilt = rebuild(directory, { discard: false })
+    if (surplus === undefined) return assert.rejects(rebuilt, /Restore a backup/)
+    assert.equal((await rebuilt).surplus, surplus)
+    assert.equal(
+      await outboxOf(database),
+      Array.from({ length: 400 }, (_, at) => `${100 + at}`),
+    )
+  })
+}

@@ -77,7 +77,7 @@ t('each run of recover starts a new ledger epoch, with new signing keys', async 
   assert.equal(named.keys.network, before.network)
   for (const use of ['statement', 'log', 'witness'] as const) {
     assert.ok(named.keys[use] !== before[use], use)
-    assert.equal(toHex(readNamedKeys(directory, named.keys)[use].publicKey), named.keys[use])
+    assert.equal(toHex(readNamedKeys(directory, named)[use].publicKey), named.keys[use])
   }
   assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
   assert.equal((await recover({ directory })).epoch, 3)
@@ -175,7 +175,7 @@ t('a lost database is rebuilt from an export', async (ctx) => {
   const store = await openStore(join(directory, 'db'))
   const log = await (async () => {
     const view = draft<CoreTables>(await store.loadAll())
-    return readNamedKeys(directory, view.get('ledgerMembers', site)!.keys).log
+    return readNamedKeys(directory, view.get('ledgerMembers', site)!).log
   })()
   await exportLedger(store, log, exported)
   await store.close()
@@ -208,14 +208,11 @@ t(
     const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
     assert.equal([second.epoch, second.keys.log], [1, first.log])
     assert.ok(second.keys.statement !== first.statement && second.keys.witness !== first.witness)
-    assert.equal(
-      toHex(readNamedKeys(directory, second.keys).statement.publicKey),
-      second.keys.statement,
-    )
+    assert.equal(toHex(readNamedKeys(directory, second).statement.publicKey), second.keys.statement)
     // The stolen keys may be removed.
     rmSync(keyPath(directory, 'statement'))
     rmSync(keyPath(directory, 'witness'))
-    assert.ok(readNamedKeys(directory, second.keys))
+    assert.ok(readNamedKeys(directory, second))
     assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e1.2'))
     assert.equal((await recover({ directory })).epoch, 2)
     assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e2.1'))

@@ -50,7 +50,7 @@ async function epochAtStart(directory: string): Promise<number> {
     await checkMark(join(directory, markName), store, view.get('ledgerHead', 'head'))
     const member = view.get('ledgerMembers', site)!
     requireNewestKeys(directory, member)
-    readNamedKeys(directory, member.keys)
+    readNamedKeys(directory, member)
     return openHead(view).epoch
   } finally {
     await store.close()

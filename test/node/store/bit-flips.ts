@@ -9,8 +9,8 @@ import {
   readHandle,
   type BlockHandle,
 } from '../../../node/store/damage/table-format.ts'
+import { openUnchecked } from '../../../node/store/database.ts'
 import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
-import { openUnchecked } from '../../../node/store/level.ts'
 
 /** `value` and `key` flip a bit of one record, `block` one that makes its whole block unreadable. */
 export type Harm = 'value' | 'key' | 'block' | 'zeros' | ((block: Buffer) => void)

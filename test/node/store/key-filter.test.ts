@@ -102,8 +102,8 @@ t('reads of absent keys stop reaching LevelDB, and all stored records are found'
   await database.batch(keys.map((key) => ({ type: 'put', key, value: sealRecord(key, key) })))
   let misses = 0
   const reads = pointReads({
-    status: 'open',
-    keys: (range) => database.keys(range),
+    isOpen: () => true,
+    keys: (range) => database.keys(range).all(),
     get: (key) => database.get(key),
     getSync(key) {
       misses++
@@ -155,18 +155,16 @@ t('the filter does not report the keys of a damaged block as absent', async (ctx
   const reported: unknown[] = []
   const reads = pointReads(
     {
-      status: 'open',
+      isOpen: () => true,
       get: (key) => database.get(key),
       getSync: (key) => database.getSync(key),
-      keys: (range) => ({
-        all: () => (
-          scanning++,
-          database
-            .keys(range)
-            .all()
-            .finally(() => scanning--)
-        ),
-      }),
+      keys: (range) => (
+        scanning++,
+        database
+          .keys(range)
+          .all()
+          .finally(() => scanning--)
+      ),
     },
     (error) => reported.push((error as { code?: string }).code),
   )
