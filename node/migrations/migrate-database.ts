@@ -140,8 +140,8 @@ function withoutDamagedArchive(
         skip(key)
         return undefined
       }),
-    range: (table, from, to) =>
-      store.range(table, from, to, table === 'archive' ? skip : undefined),
+    range: (table, from, to, onDamaged) =>
+      store.range(table, from, to, table === 'archive' ? skip : onDamaged),
   }
 }
 

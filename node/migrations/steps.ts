@@ -6,6 +6,7 @@ import { forwardedJobs } from './forwarded-jobs.ts'
 import { jobDocuments } from './job-documents.ts'
 import { marketRecords } from './market-records.ts'
 import { overlayTasks } from './overlay-tasks.ts'
+import { paymentReferences } from './payment-references.ts'
 import { retiredTables } from './retired-tables.ts'
 import { spoolRecords } from './spool-records.ts'
 import type { ConfigStep, DatabaseStep } from './step.ts'
@@ -26,4 +27,5 @@ export const databaseSteps: readonly DatabaseStep[] = [
   forwardedJobs,
   overlayTasks,
   retiredTables,
+  paymentReferences,
 ]

@@ -104,6 +104,8 @@ export interface Settled {
   /** The time that assigns the amount to a period. */
   readonly billedEpochMs: number
   readonly creditNote?: CreditNote
+  /** The entry of an earlier payment with the same debtor and reference. */
+  readonly repeats?: number
 }
 
 /** The totals and open amounts between a creditor and a debtor. */

@@ -39,7 +39,7 @@ import type {
   Settled,
   StatementRef,
 } from './history-types.ts'
-import { settledBy, type OfferedPayments } from './settlements.ts'
+import { noPayments, settledBy, type Payments } from './settlements.ts'
 
 export type {
   Claim,
@@ -68,7 +68,7 @@ interface Accounts {
   readonly offers: { count: number; sweepAt: number }
   readonly holds: Map<Sid, HoldHistory>
   readonly proposals: Map<Sid, Proposal>
-  readonly settlements: OfferedPayments
+  readonly settlements: Payments
   readonly tariffs: Map<Sid, Rates>
   readonly accepted: Map<string, Microcredits>
   readonly settled: Map<string, Microcredits>
@@ -86,7 +86,7 @@ export function openHistory(log: SiteName, terms: Records = new Map()): History 
     offers: { count: 0, sweepAt: sweepOffersMin },
     holds: new Map(),
     proposals: new Map(),
-    settlements: new Map(),
+    settlements: noPayments(),
     tariffs: new Map(),
     accepted: new Map(),
     settled: new Map(),

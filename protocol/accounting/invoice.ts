@@ -215,6 +215,8 @@ export function settlementText(settled: Settled): { readonly how: string; readon
   const refusal = how === 'forgiven' && creditRefusalOf(settled)
   if (refusal)
     return { how: 'declined', text: `hold ${refusal.hold.slice(0, 12)}: ${refusal.text}` }
+  if (settled.repeats !== undefined)
+    return { how, text: `repeats entry ${settled.repeats}: ${reference}` }
   if (!note) return { how, text: reference }
   const elsewhere =
     settled.amount === 0n

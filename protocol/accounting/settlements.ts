@@ -10,12 +10,18 @@ import {
 import type { StatementOf } from '../rules/ledger/statement.ts'
 import type { Settled, StatementRef } from './history-types.ts'
 
-/** The payments that await an agreement. */
-export type OfferedPayments = Map<Sid, Omit<Settled, 'said'>>
+export interface Payments {
+  /** Those that await an agreement. */
+  readonly offers: Map<Sid, Omit<Settled, 'said'>>
+  /** The entry of each agreed one, by its debtor, creditor and reference. */
+  readonly paid: Map<string, number>
+}
+
+export const noPayments = (): Payments => ({ offers: new Map(), paid: new Map() })
 
 /** `isAtRest`: the statement has the same timestamp as the previous one of its sequence. */
 export function settledBy(
-  offers: OfferedPayments,
+  { offers, paid }: Payments,
   statement: StatementOf<'settle'>,
   { said, isAtRest }: { readonly said: StatementRef; readonly isAtRest: boolean },
 ): Settled | undefined {
@@ -24,7 +30,11 @@ export function settledBy(
   if (statement.side === 'agree') {
     const offered = offers.get(statement.settle)
     offers.delete(statement.settle)
-    return offered && { said, ...offered, billedEpochMs: timeOf(offered.billedEpochMs) }
+    if (!offered) return undefined
+    const key = [offered.debtor, offered.creditor, undated(offered.reference)].join(' ')
+    const first = paid.getOrInsert(key, said.index)
+    const billedEpochMs = timeOf(offered.billedEpochMs)
+    return { said, ...offered, billedEpochMs, ...(first !== said.index && { repeats: first }) }
   }
   const { amount } = statement
   const reference = isAtRest ? undated(statement.reference) : statement.reference

@@ -2,9 +2,10 @@
 // its age, whether it is overdue, and the actions available to this site's operator.
 
 import type { OpenRow } from '../../../protocol/api/ledger.ts'
-import { trancheIdOf, type SiteName } from '../../../protocol/base/ids.ts'
+import { trancheIdOf, type Sid, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { decimalCredits } from '../../../protocol/base/units.ts'
+import { repeatedOffer } from '../../../protocol/machine/ledger/payments.ts'
 import { requestIn } from '../../../protocol/rules/ledger/charge.ts'
 import { chargeFor, clauseMax } from '../../../protocol/rules/ledger/holds.ts'
 import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables.ts'
@@ -27,6 +28,11 @@ export function openRows(tables: Tables, own: SiteName, now: number): OpenRow[] 
     .map((hold) => holdRow(context, hold))
   const proposals = sorted(tables, 'ledgerProposals')
     .filter(([, { kind }]) => kind !== 'reconcile')
+    // An offer cannot be withdrawn, but neither site can agree to one that repeats a payment.
+    .filter(
+      ([sid, one]) =>
+        one.kind !== 'settle' || !repeatedOffer(viewOf(tables), own, { ...one, sid: sid as Sid }),
+    )
     .map(([sid, proposal]) => asRequest(proposalRow(context, sid, proposal), proposal))
   return [...holds, ...proposals].toSorted(
     (a, b) => Number(b.pastDue) - Number(a.pastDue) || a.sinceEpochMs - b.sinceEpochMs,

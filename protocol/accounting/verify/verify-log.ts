@@ -20,6 +20,8 @@ import {
 import { checkNow } from '../../rules/ledger/entry.ts'
 import { exportTimeName, readExportTime, type ExportTime } from '../../rules/ledger/export-time.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
+import type { Settled } from '../history-types.ts'
+import { noPayments, settledBy } from '../settlements.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
 import { creditedHold, creditNoteFindings } from './credit-notes.ts'
 import { openDecisions } from './governance.ts'
@@ -39,6 +41,8 @@ export interface LogResult extends OpenLog {
   /** The site has not signed which decisions it had at this checkpoint. */
   readonly mayOmitDecisions?: boolean
   readonly exported?: ExportTime | undefined
+  /** The payments whose reference an earlier one has. */
+  readonly repeatedPayments?: readonly Settled[]
 }
 
 /** Storage for the records of a replay. */
@@ -102,6 +106,7 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
     let entry: ReadEntry | undefined
     let done = start.bundle
     const holds = new Set<Sid>()
+    const [payments, repeatedPayments] = [noPayments(), [] as Settled[]]
     const replay = openReplay(
       site,
       (sealed, verifier) => (entry?.check ?? checkNow)(sealed, verifier),
@@ -125,6 +130,17 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
         if (done++ >= start.index) found(...replay.take(entry.bytes, entry.read))
         const credited = creditedHold(site, entry.read)
         if (credited) holds.add(credited)
+        if ('reason' in entry.read || entry.read.statement.kind !== 'settle') continue
+        const { sid, statement } = entry.read
+        const said = {
+          index: done - 1,
+          sid,
+          at: statement.at,
+          kind: statement.kind,
+          by: statement.from,
+        }
+        const settled = settledBy(payments, statement, { said, isAtRest: false })
+        if (settled?.repeats !== undefined) repeatedPayments.push(settled)
       }
       await compareTiles({ end: false })
       options.onProgress?.(done)
@@ -139,7 +155,15 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
       const search = { holds, terms: spill?.recordsOf('terms', () => true), signal: options.signal }
       for await (const finding of creditNoteFindings(files, summary, search)) found(finding)
     }
-    return { ...log, findings, findingsMore: more, summary, mayOmitDecisions, exported }
+    return {
+      ...log,
+      findings,
+      findingsMore: more,
+      summary,
+      mayOmitDecisions,
+      exported,
+      repeatedPayments,
+    }
   } finally {
     spill?.close()
   }

@@ -217,6 +217,7 @@ export async function verifyLogs(
         .filter((one) => !isIntact(one))
         .map(({ files }) => `${files.name} is damaged, so it is no evidence against other sites`),
       ...cosignatureNotes(results, audited),
+      ...results.flatMap(repeatedPaymentNotes),
       ...compared.notes,
       ...omissionNotes(evidence.mayOmitDecisions),
       ...governanceNotes(audited.filter(({ isFaulty }) => !isFaulty)),
@@ -332,6 +333,15 @@ function reportAmounts(
     ),
     grants,
   }
+}
+
+/** Two payments may have one reference by mistake, and both sites have agreed to them. */
+function repeatedPaymentNotes({ head, repeatedPayments = [] }: LogResult): string[] {
+  return repeatedPayments.map(
+    ({ said, repeats, debtor, creditor, reference }) =>
+      `entries ${repeats} and ${said.index} of ${head.site} both record a payment of ${debtor} to ` +
+      `${creditor} with the reference '${reference}'; it may be counted twice`,
+  )
 }
 
 /** An invalid cosignature is only a note, because any third party can append a signature line. */

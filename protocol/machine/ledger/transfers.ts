@@ -3,6 +3,7 @@
 // Invariant: every statement between two sites is logged through `countingTransfers`, also during a
 // recovery, so each one is counted exactly once.
 
+import type { Sid } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
 import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
@@ -19,18 +20,22 @@ import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { addOutcome } from './credit-outcomes.ts'
 import { creditJob } from './job-refunds.ts'
+import { paymentRecords, storePayment, type Offer } from './payments.ts'
 import type { SpendingWriter } from './spending.ts'
 import { countCharge, type UsageWriter } from './usage-months.ts'
 
 /** Logs a statement by calling `log`, and counts the amounts that it transfers. */
 export function countingTransfers<
-  Logged extends { readonly statement: Statement } | { readonly kind: 'duplicate' },
+  Logged extends
+    | { readonly sid: Sid; readonly statement: Statement }
+    | { readonly kind: 'duplicate' },
 >(
   { view, self, now }: UsageWriter,
   log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
 ): Outcome<Logged, LedgerRefusal> {
   const moves: { readonly hold: HoldRecord; readonly amount: bigint }[] = []
   let closed: OpenCreditRequest | undefined
+  let agreed: Offer | undefined
   const logged = log({
     ...view,
     put(table, key, value) {
@@ -42,12 +47,16 @@ export function countingTransfers<
       view.put(table, key, value)
     },
     remove(table, key) {
-      if (table === 'ledgerProposals') closed = requestIn(key, view.get('ledgerProposals', key))
+      if (table === 'ledgerProposals') {
+        const proposal = view.get('ledgerProposals', key)
+        closed = requestIn(key, proposal)
+        if (proposal?.kind === 'settle') agreed = { ...proposal, sid: key as Sid }
+      }
       view.remove(table, key)
     },
   })
   if (!logged.ok || !('statement' in logged.value)) return logged
-  const { statement } = logged.value
+  const { sid, statement } = logged.value
   if (statement.kind === 'federation') return logged
   const writer = { view, self, now: now ?? statement.at }
   for (const { hold, amount } of moves) {
@@ -55,6 +64,7 @@ export function countingTransfers<
     countCharge(writer, hold, { amount, epochMs: billingTime(hold, statement.at, author) })
   }
   if (statement.kind !== 'settle') return logged
+  for (const one of paymentRecords(self.site, { sid, statement }, agreed)) storePayment(view, one)
   if (statement.side === 'forgive') countForgiven(writer, statement)
   if (statement.side === 'agree' && closed?.home === self.site)
     noteRefusal(writer, closed, 'no reason given')

@@ -52,7 +52,9 @@ export interface ReconcileRecord {
 }
 
 export interface PaymentRecord {
-  readonly kind: 'offer' | 'forgive' | 'agree'
+  /** An open offer is not stored, because the ledger has it. */
+  readonly kind: 'offer' | 'paid' | 'forgive'
+  /** The offer or the write-off. */
   readonly sid: Sid
   readonly amount: Microcredits
   readonly payer: 'us' | 'them'

@@ -14,6 +14,7 @@ import { owedByAuthority } from '../host/allocation-limits.ts'
 import { abandon, endUnusedHold } from '../host/claims.ts'
 import { isCutOff, isRetired, noteSource } from '../ledger/credit-limits.ts'
 import { issue, issueUnchecked } from '../ledger/delivery.ts'
+import { allocationsReference, paymentWith, repeatedOffer } from '../ledger/payments.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isNear, reach, wasMissed } from '../links/reach.ts'
 import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
@@ -32,8 +33,6 @@ import {
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 
-const paymentsMax = 10_000
-
 export function unknownSite(turn: Turn, site: SiteName): OperatorResult | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
   return notFound(`${site} is not another member; run 'gridnode sites peers'`)
@@ -46,10 +45,6 @@ function issuePayment(turn: Turn, input: Parameters<typeof issue>[1]): ReturnTyp
   return (isReady ? issueUnchecked : issue)(turn, input)
 }
 
-function paymentKey(site: SiteName, reference: string): string {
-  return `${site}/${reference}`
-}
-
 /** A reference identifies one payment with a site. Repeating the same payment has no effect. */
 function knownPayment(
   turn: Turn,
@@ -57,24 +52,20 @@ function knownPayment(
   reference: string,
   payment: Omit<PaymentRecord, 'sid'>,
 ): OperatorResult | undefined {
-  const known = turn.view.get('payments', paymentKey(site, reference))
+  const known = paymentWith(turn.view, { own: turn.self.site, peer: site }, reference)
   if (!known) return undefined
-  const same =
-    known.kind === payment.kind && known.amount === payment.amount && known.payer === payment.payer
-  if (same) return succeeded(`already recorded in statement ${known.sid.slice(0, 16)}`)
+  const id = known.sid.slice(0, 16)
+  const isSame =
+    (known.kind === 'forgive') === (payment.kind === 'forgive') &&
+    known.amount === payment.amount &&
+    known.payer === payment.payer
+  const awaitsUs = turn.view.get('ledgerProposals', known.sid)?.to === turn.self.site
+  const todo = awaitsUs ? `; to confirm it, run: gridnode billing ledger settle --agree ${id}` : ''
+  if (isSame) return succeeded(`already recorded in statement ${id}${todo}`)
   return conflict(
     `reference '${reference}' is already used for ${formatCredits(known.amount)}; choose ` +
       'another with --reference',
   )
-}
-
-function storePayment(turn: Turn, key: string, { sid, ...payment }: PaymentRecord): void {
-  const { view } = turn
-  let size = 0
-  for (const _ of view.entries('payments')) size++
-  const [oldest] = view.entries('payments')
-  if (size >= paymentsMax && oldest) view.remove('payments', oldest[0])
-  view.put('payments', key, { sid, ...payment })
 }
 
 /**
@@ -114,10 +105,6 @@ export function settle(turn: Turn, request: RequestOf<'settle'>): OperatorResult
     payer: payer === 'us' ? 'author' : 'addressee',
     reference: datedFor(turn, site, reference),
   })
-  if (issued.ok) {
-    const { sid } = issued.value
-    storePayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
-  }
   const who = payer === 'us' ? 'this site has' : `${site} has`
   const undo = isRetired(turn.view, site)
     ? `, which it can only after: gridnode sites federation retire ${site} --undo`
@@ -144,11 +131,18 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
     })
   }
   if (!only) {
-    for (const [key, { kind }] of view.entries('payments')) {
-      if (kind === 'agree' && key.includes(`/=${prefix}`)) return succeeded('already agreed')
+    for (const [, { kind, sid }] of view.entries('payments')) {
+      if (kind === 'paid' && sid.startsWith(prefix)) return succeeded('already agreed')
     }
     return notFound(
       `no payment ${prefix} is awaiting this site's agreement; run 'gridnode billing ledger open'`,
+    )
+  }
+  const first = repeatedOffer(view, self.site, only)
+  if (first !== undefined) {
+    return conflict(
+      `statement ${first.slice(0, 16)} already records the payment '${only.reference}'; a ` +
+        'further payment needs another --reference',
     )
   }
   const over = overpaid(turn, only.debtor, only.creditor, only.amount)
@@ -159,12 +153,6 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
     side: 'agree',
     settle: only.sid,
   })
-  const payer = only.debtor === self.site ? 'us' : 'them'
-  if (issued.ok) {
-    const { sid } = issued.value
-    const key = paymentKey(only.from, `=${only.sid}`)
-    storePayment(turn, key, { kind: 'agree', sid, amount: only.amount, payer })
-  }
   return resultFromLedger(
     issued,
     only.from,
@@ -195,8 +183,6 @@ export function forgive(
     amount,
     reference: datedFor(turn, site, reference),
   })
-  if (issued.ok)
-    storePayment(turn, paymentKey(site, reference), { ...payment, sid: issued.value.sid })
   const detail = `forgave ${formatCredits(amount)} of ${formatCredits(owed)}`
   return resultFromLedger(issued, site, detail)
 }
@@ -209,9 +195,7 @@ export function settleAllocations(
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   const payment = { kind: 'forgive', amount, payer: 'them' } as const
-  // One bank transfer may pay both accounts, so their references have separate namespaces.
-  const name = `allocations: ${reference}`
-  const known = knownPayment(turn, site, name, payment)
+  const known = knownPayment(turn, site, allocationsReference(reference), payment)
   if (known) return known
   const owed = microcredits(owedByAuthority(turn, site))
   if (amount === 0n || amount > owed) {
@@ -227,7 +211,6 @@ export function settleAllocations(
     amount: zeroMicrocredits,
     reference: datedFor(turn, site, paymentReference({ amount, reference })),
   })
-  if (issued.ok) storePayment(turn, paymentKey(site, name), { ...payment, sid: issued.value.sid })
   return resultFromLedger(
     issued,
     site,

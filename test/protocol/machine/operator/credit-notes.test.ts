@@ -1,10 +1,13 @@
 // Tests credit notes between two sites: requests, limits, invoices and refunds to users.
 
 import { withCharge } from '../../../../node/api/ledger/find-charge.ts'
+import { paymentReferences } from '../../../../node/migrations/payment-references.ts'
 import { creditNoteChecks } from '../../../../node/monitoring/credit-note-findings.ts'
+import { openRows } from '../../../../node/views/site/open-items.ts'
 import { openHistory } from '../../../../protocol/accounting/history.ts'
 import { invoiceHead } from '../../../../protocol/accounting/invoice-document.ts'
-import { openInvoice } from '../../../../protocol/accounting/invoice.ts'
+import { openInvoice, settlementText } from '../../../../protocol/accounting/invoice.ts'
+import { noPayments, settledBy } from '../../../../protocol/accounting/settlements.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
 import { allowanceFor } from '../../../../protocol/machine/home/users/allowances.ts'
@@ -15,6 +18,7 @@ import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
+import { migrated } from '../../../node/migrations/migrated.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import { credits, must } from '../../rules/ledger/sites.ts'
 import {
@@ -177,6 +181,77 @@ t('credit notes apply to a paid debt, and concurrent ones cannot exceed the char
   assert.match(send(host, concurrent), 'try again')
   assert.match(await forgive(5_001), 'at most 0.005 cr')
   assert.equal(balanceOf(view(home), home.name, host.name), 6_000n)
+})
+
+const payment = (site: Site, payer: 'us' | 'them', amount = 2_000) =>
+  ({
+    verb: 'settle',
+    site: site.name,
+    amount: credits(amount),
+    payer,
+    reference: 'wire 99',
+  }) as const
+
+t('a payment that both sites record is counted once', () => {
+  const { home, host, send } = charged()
+  send(home, payment(host, 'us'))
+  assert.match(send(host, payment(home, 'them')), /^already recorded .* settle --agree \w{16}$/)
+  assert.match(send(host, { verb: 'settle_agree', settle: '' }), /^agreed/)
+  assert.match(send(host, payment(home, 'them')), /^already recorded in statement \w{16}$/)
+  assert.match(send(home, payment(host, 'us')), /^already recorded/)
+  assert.match(send(host, payment(home, 'them', 1)), /already used for 0.002 cr/)
+  assert.equal(balanceOf(view(host), host.name, home.name), 9_000n)
+})
+
+t('of two offers that cross, both sites accept the same one', () => {
+  const { world, home, host, send } = charged()
+  const ask = (site: Site, asked: OperatorRequest) =>
+    dispatch(world, site, { kind: 'operatorRequested', request: 'r', asked })
+  ask(home, payment(host, 'us'))
+  ask(host, payment(home, 'them'))
+  carry(world)
+  assert.equal([...view(home).entries('ledgerProposals')].length, 2)
+  for (const site of [home, host]) ask(site, { verb: 'settle_agree', settle: '' })
+  carry(world)
+  const answers = [home, host].map((site) => send(site, { verb: 'settle_agree', settle: '' }))
+  assert.match(answers.toSorted().join('\n'), /^already agreed\nstatement \w+ already records/)
+  for (const site of [home, host]) {
+    assert.equal(balanceOf(view(site), host.name, home.name), 9_000n)
+    assert.equal(openRows(site.tables, site.name, world.nowMs), [])
+  }
+})
+
+t('an upgrade finds the payments of both sites, and reports name a repeated one', async (ctx) => {
+  const { world, home, host, send } = charged()
+  for (let round = 0; round < 2; round++) {
+    const offer = { kind: 'settle', to: host.name, side: 'offer', payer: 'author' } as const
+    const { sid } = within(world, home, (turn) =>
+      must(issue(turn, { ...offer, amount: credits(2_000), reference: 'wire 99' })),
+    )
+    carry(world)
+    within(world, host, (turn) =>
+      must(issue(turn, { kind: 'settle', to: home.name, side: 'agree', settle: sid })),
+    )
+    carry(world)
+  }
+  assert.match(send(host, payment(home, 'them')), /^already recorded/)
+  const notes = notesOf(host)
+  const writes = [
+    { table: 'ledgerHead', key: 'head', value: view(host).get('ledgerHead', 'head') },
+    { table: 'payments', key: `${home.name}/=0`, value: { kind: 'agree' } },
+    ...notes.map((value, at) => ({ table: 'ledgerEntries', key: entryKey(at), value })),
+  ]
+  const store = await migrated(ctx, writes, [paymentReferences])
+  assert.equal([...(await store.loadAll()).get('payments')!], [...view(host).entries('payments')])
+  const payments = noPayments()
+  const texts = notes.flatMap((note, index) => {
+    const { statement, sid } = must(parseStatement(note))
+    if (statement.kind !== 'settle') return []
+    const said = { index, sid, at: statement.at, kind: statement.kind, by: statement.from }
+    const settled = settledBy(payments, statement, { said, isAtRest: false })
+    return settled ? settlementText(settled).text : []
+  })
+  assert.match(texts.join(), /^wire 99,repeats entry \d+: wire 99$/)
 })
 
 t('[ALLOW-8] a manual refund and credit notes return an amount only once', async () => {
