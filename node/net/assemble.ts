@@ -19,6 +19,7 @@ import type { Transports } from './dial.ts'
 import type { NetBounds } from './limits.ts'
 import { socketOptions } from './routes/direct.ts'
 import { streamUpgraderOf, type StreamUpgrader } from './routes/stream-connection.ts'
+import { sessionStreamsPerPeer } from './session/streams.ts'
 
 export type Node = Libp2p<{
   identify: Identify
@@ -41,12 +42,22 @@ export interface AssembleOptions {
 const muxerKeepAliveMs = 300_000
 const socketIdleMs = 2 * muxerKeepAliveMs
 
+/** The protocols have their own limits, and accept twice what a peer may open. */
+function streamsPerConnection(bounds: NetBounds): number {
+  const { relayStreamsPerPeer, requestStreamsPerPeer, fetchStreamsPerPeer } = bounds
+  // Messages, gossip, joins and libp2p's own protocols need few.
+  const others = 32
+  const opened = relayStreamsPerPeer + requestStreamsPerPeer + fetchStreamsPerPeer + others
+  return 2 * (opened + bounds.stripedSessionsPerPeer + sessionStreamsPerPeer)
+}
+
 /**
  * Returns all options except the services. The temporary libp2p node of a join request shares them.
  */
 export function stackOf(bounds: NetBounds) {
   // Passed to Node's `connect`; libp2p replaces the timeout once the socket is open.
   const dialOpts = { ...socketOptions, timeout: bounds.connectMs }
+  const streamsMax = streamsPerConnection(bounds)
   return {
     transports: [
       tcp({
@@ -61,6 +72,10 @@ export function stackOf(bounds: NetBounds) {
     streamMuxers: [
       yamux({
         keepAliveInterval: muxerKeepAliveMs,
+        // A peer may open all its streams at once, with the end of the handshake.
+        maxEarlyStreams: streamsMax,
+        maxInboundStreams: streamsMax,
+        maxOutboundStreams: streamsMax,
         streamOptions: { maxStreamWindowSize: bounds.streamWindowBytes },
       }),
     ],

@@ -24,7 +24,7 @@ interface SessionParts {
 }
 
 /** More than a host grants one home, so that the user sees the host's refusal. */
-const streamsPerPeer = 2 * sessionBounds.perHome
+export const sessionStreamsPerPeer = 2 * sessionBounds.perHome
 
 export async function openSessionStreams(
   libp2p: Pick<Libp2p, 'handle'>,
@@ -42,7 +42,7 @@ export async function openSessionStreams(
       counters.add('streamsRefused')
       stream.abort(failure('refused', from ? 'the daemon is starting' : 'not a member'))
     },
-    { maxInboundStreams: 2 * streamsPerPeer, maxOutboundStreams: streamsPerPeer },
+    { maxInboundStreams: 2 * sessionStreamsPerPeer, maxOutboundStreams: sessionStreamsPerPeer },
   )
   return {
     onIncoming: (handler) => void (accept = handler),

@@ -2,10 +2,13 @@
 // runs alongside messages.
 
 import { createHash } from 'node:crypto'
+import { multiaddrConnectionPair } from '@libp2p/utils'
+import { stackOf } from '../../../../node/net/assemble.ts'
 import { frameKind, frameOf, headerOf } from '../../../../node/net/frames.ts'
 import type { NetworkOptions } from '../../../../node/net/interface.ts'
 import { netBounds } from '../../../../node/net/limits.ts'
 import { protocolsOf } from '../../../../node/net/serve.ts'
+import { sessionStreamsPerPeer } from '../../../../node/net/session/streams.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { startRaw, streamOver } from '../raw.ts'
 import {
@@ -383,6 +386,23 @@ t(
     assert.equal(faults, ['/a/path', '/a/path'])
   },
 )
+
+t('a new connection accepts the most streams that a peer may open', async (ctx) => {
+  const { streamMuxers } = stackOf(netBounds)
+  const [outbound, inbound] = multiaddrConnectionPair()
+  const [ours, theirs] = [outbound, inbound].map((one) => streamMuxers[0]!().createStreamMuxer(one))
+  ctx.after(() => Promise.all([ours!.close(), theirs!.close()]))
+  const count =
+    netBounds.fetchStreamsPerPeer +
+    netBounds.requestStreamsPerPeer +
+    netBounds.relayStreamsPerPeer +
+    netBounds.stripedSessionsPerPeer +
+    sessionStreamsPerPeer
+  // The peer has no listener yet, as at the end of a handshake.
+  for (let at = 0; at < count; at++) (await ours!.createStream()).send(Uint8Array.of(1))
+  await eventually(() => theirs!.streams.length === count || theirs!.status !== 'open')
+  assert.equal(theirs!.status, 'open')
+})
 
 t('streams above the limit are rejected as busy', async (ctx) => {
   const bounds = { fetchStreamsPerPeer: 2 }
