@@ -68,6 +68,8 @@ export function membersOf({
   readonly config: Config
   readonly options?: { readonly peers?: ReadonlyMap<string, readonly string[]> }
 }): Member[] {
+  // A copy of the site would otherwise keep taking the links of the original.
+  if (get(tables, 'quarantine', 'own')) return []
   const members: Member[] = []
   const relays = get(tables, 'members', self.site)?.via ?? []
   const near = new Set([...nearSites({ view: viewOf(tables), self }), ...relays])

@@ -68,6 +68,12 @@ const codePatterns: readonly Pattern[] = [
     not: ['node/config/time-zone.ts'],
   },
   {
+    pattern: /\bwritev?Sync\b|\bawait \w*([fF]ile|[hH]andle)\.writev?\(/g,
+    message: 'a write may be partial: use node/system/write-all.ts or writeFileSync',
+    only: ['node/', 'cli/'],
+    not: ['node/system/write-all.ts'],
+  },
+  {
     pattern: /\bMath\.random\b/g,
     message: 'randomness comes from node/system/entropy.ts; in tests, from a printed seed',
     not: randomnessSources,

@@ -170,6 +170,12 @@ plant('each external module may be imported only by its listed importers', [
   ['test/harness.ts', "import type { suite } from 'uvu'", undefined],
 ])
 
+plant('no write ignores its count', [
+  [loop, 'writeSync(descriptor, text)', /may be partial/],
+  [command, 'await file.write(bytes)', /may be partial/],
+  [command, 'await terminal.out.write(text)', undefined],
+])
+
 plant('startup does not load an HTTP client', [
   [command, "import { request } from 'node:http'", /doubles the time of a start/],
   [loop, "const http = await import('node:http')", /doubles the time of a start/],

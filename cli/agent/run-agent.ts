@@ -12,6 +12,7 @@ import type { Context } from '../base/command.ts'
 import { exitCodes, messageOf, OtherVersion } from '../base/failure.ts'
 import { isLocked, lock } from '../base/lock-file.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
+import { outliveOutput } from '../base/terminal.ts'
 import { withStoredScheduler } from '../jobs/native/scheduler-location.ts'
 import { agentFiles } from '../results/agent/agent-files.ts'
 import { openAgentLog, type AgentLog } from '../results/agent/agent-log.ts'
@@ -40,6 +41,7 @@ export const runAgent = (context: Context): Promise<number> => run(context, fals
 export const runForwardingAgent = (context: Context): Promise<number> => run(context, true)
 
 async function run(given: Context, forwards: boolean): Promise<number> {
+  outliveOutput()
   const log = openAgentLog(given)
   const err = { ...given.terminal.err, write: async (text: unknown) => log.warn(String(text)) }
   const context = { ...given, terminal: { ...given.terminal, err }, isOnProxyMachine: forwards }

@@ -139,9 +139,21 @@ function clientOver(transport: Transport, resumes = (): boolean => false): Clien
     async *bytes(route, ...[args]) {
       const call = { ...callOf(route, args), isStream: true, isPooled: true }
       if (resumes()) yield* (await import('./resume.ts')).resumedDownload(send, call)
-      else yield* chunksOf(await send(call, requestStream))
+      else yield* explained(async () => chunksOf(await send(call, requestStream)))
     },
     upgrade: (route, ...[args]) => send({ ...callOf(route, args), isStream: true }, requestUpgrade),
+  }
+}
+
+/** A response that has started cannot state why it ends. The response to a second request can. */
+async function* explained(
+  open: () => Promise<AsyncIterable<Uint8Array>>,
+): AsyncIterable<Uint8Array> {
+  try {
+    yield* await open()
+  } catch (error) {
+    if (error instanceof ConnectionLost) for await (const _ of await open()) break
+    throw error
   }
 }
 

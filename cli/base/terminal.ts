@@ -133,6 +133,13 @@ export function keepExitCodeOf(name: string): void {
   submission = { name, hasWarned: false }
 }
 
+let isService = false
+
+/** From now on, a failed write is ignored, because the process has other work than its output. */
+export function outliveOutput(): void {
+  isService = true
+}
+
 function currentDirectory(): string {
   try {
     return process.cwd()
@@ -145,8 +152,8 @@ function currentDirectory(): string {
 export function processTerminal(): Terminal {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      // The terminal was closed. The daemon keeps running without it.
-      if (error.code === 'EIO') return
+      // EIO means that the terminal was closed.
+      if (isService || error.code === 'EIO') return
       // The reader has closed the pipe (`| head`), which is not an error.
       if (!submission && error.code === 'EPIPE') process.exit(0)
       if (!submission) throw error

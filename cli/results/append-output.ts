@@ -202,7 +202,8 @@ async function appendLines(source: FileHandle, start: number, file: FileHandle):
     if (bytesRead === 0) return
     const length = bytesRead < block.length ? bytesRead : block.lastIndexOf('\n') + 1 || bytesRead
     confirmLocks()
-    at += (await file.write(block.subarray(0, length))).bytesWritten
+    await file.appendFile(block.subarray(0, length))
+    at += length
   }
 }
 

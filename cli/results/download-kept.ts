@@ -7,6 +7,7 @@ import { constants, lstatSync, mkdirSync, readlinkSync, renameSync, symlinkSync 
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { inParallel } from '../../node/system/parallel.ts'
+import { writeAll } from '../../node/system/write-all.ts'
 import type { PeekResponse } from '../../protocol/api/requests.ts'
 import { fromBase64, sha256, toHex } from '../../protocol/base/crypto.ts'
 import {
@@ -174,10 +175,10 @@ async function receive(
       const bytes = piece.kind === 'file' && piece.size === sizeBytes && fromBase64(piece.bytes)
       if (!bytes || bytes.length === 0 || offset + bytes.length > sizeBytes)
         throw unexpected(source)
-      const { bytesWritten } = await file.write(bytes, 0, bytes.length, offset)
+      await writeAll(file, bytes, offset)
       pieceBytes = bytes.length
-      offset += bytesWritten
-      progress.sizeBytes += bytesWritten
+      offset += bytes.length
+      progress.sizeBytes += bytes.length
       if (offsets[at + 1] !== offset) break
     }
     download.onProgress(progress)

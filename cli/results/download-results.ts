@@ -6,6 +6,7 @@
 import { createReadStream, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { writeAll } from '../../node/system/write-all.ts'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import type { Context } from '../base/command.ts'
@@ -138,12 +139,9 @@ export async function writeSparse(
   await using handle = await open(path, 'w', mode)
   let size = 0
   for await (const piece of pieces) {
-    for (let at = 0; at < piece.length;) {
+    for (let at = 0; at < piece.length; at += zeros.length) {
       const block = piece.subarray(at, at + zeros.length)
-      const isHole = zeros.subarray(0, block.length).equals(block)
-      at += isHole
-        ? block.length
-        : (await handle.write(block, { position: size + at })).bytesWritten
+      if (!zeros.subarray(0, block.length).equals(block)) await writeAll(handle, block, size + at)
     }
     size += piece.length
   }

@@ -10,6 +10,7 @@ import { mebibyte } from '../../protocol/base/units.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { Failure } from '../system/failure.ts'
 import { createSha256 } from '../system/sha256.ts'
+import { writeBuffers } from '../system/write-all.ts'
 import { bootId } from './boot-id.ts'
 
 /** The bytes from `start` up to `next` are in the file. `end` is exclusive. */
@@ -92,8 +93,7 @@ export async function openPartialFile(path: string, source: Source): Promise<Par
     bytesDone: () => ranges.reduce((sum, { start, next }) => sum + next - start, 0),
     async append(range, buffers) {
       const length = buffers.reduce((sum, one) => sum + one.length, 0)
-      const { bytesWritten } = await file.writev(buffers, range.next)
-      if (bytesWritten < length) throw new Failure('ENOSPC', 'the disk is full')
+      await writeBuffers(file, buffers, range.next)
       range.next += length
       unsyncedBytes += length
       if (unsyncedBytes >= syncEveryBytes) {

@@ -5,7 +5,7 @@
 // offset table. A read returns the most recent write, wherever it is stored. The file is unlinked
 // as soon as it is opened, so it is removed even after a crash.
 
-import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readSync, unlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Spill } from '../../protocol/accounting/verify/verify-log.ts'
@@ -13,6 +13,7 @@ import { assert } from '../../protocol/base/assert.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
 import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
+import { writeAllSync } from '../system/write-all.ts'
 
 export interface DiskSpill extends Spill {
   /** Returns the number of bytes written to disk. */
@@ -222,9 +223,7 @@ function openBuckets(directory: string): Buckets {
         newest[bucket] = size
         size += headerBytes + length
       }
-      for (let at = 0; at < bytes.length;) {
-        at += writeSync(descriptor, bytes, at, bytes.length - at, from + at)
-      }
+      writeAllSync(descriptor, bytes, from)
     },
     *chain(bucket) {
       for (let offset = newest[bucket] ?? -1; offset >= 0;) {

@@ -1,7 +1,7 @@
 // The health checks of stored data: the database, the spool, and their file systems.
 
 import type { Finding } from '../../protocol/api/health.ts'
-import { formatBytes } from '../../protocol/base/units.ts'
+import { formatBytes, plural } from '../../protocol/base/units.ts'
 import type { Config } from '../config/config.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { describePublicly } from '../store/damage/damage.ts'
@@ -10,7 +10,27 @@ import type { HealthFacts } from './health-facts.ts'
 /** Leaves the administrator of a shared site time to act. */
 const sharedFreeBytesMin = 2 ** 30
 
-export function checkDisks({
+export const diskChecks = {
+  disk: checkDisks,
+  damage: checkDamage,
+  spool: checkSpool,
+  checksums: ({ corruptChunks: count }: HealthFacts) =>
+    count
+      ? {
+          text: `${plural(count, 'stored piece')} of inputs or results failed the checksum since the daemon started`,
+          todo: 'check the disk of staging.directory, and then restart the daemon',
+          count,
+        }
+      : undefined,
+  log: ({ logOutage }: HealthFacts) =>
+    logOutage && {
+      text: `the log cannot be written, and has lost ${plural(logOutage.lines, 'line')}: ${logOutage.cause}`,
+      todo: 'free space on the disk of the log; if its reader has ended, restart the daemon',
+      count: logOutage.lines,
+    },
+}
+
+function checkDisks({
   self,
   diskBytesFree = Infinity,
   diskReserve: { reserveBytes, unusedBytes } = { reserveBytes: 0, unusedBytes: 0 },
@@ -34,7 +54,7 @@ export function checkDisks({
   }
 }
 
-export function checkDamage({
+function checkDamage({
   damage = [],
 }: HealthFacts): Pick<Finding, 'text' | 'todo' | 'count'> | undefined {
   if (!damage[0]) return undefined
@@ -52,7 +72,7 @@ export function spoolUsage(chunks: ChunkStore, { staging }: Config): HealthFacts
   return { bytes: staging.spoolBytesMax === undefined ? chunks.retainedBytes() : bytes, bytesMax }
 }
 
-export function checkSpool({
+function checkSpool({
   quotaBytes,
   hasLostChunks,
   nextJobsDirectory,

@@ -8,6 +8,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { RouteStatus } from '../net/interface.ts'
 import type { DriverFindings } from '../scheduler/driver.ts'
 import type { Damage } from '../store/damage/damage.ts'
+import type { LogOutage } from '../system/logger.ts'
 
 type HealthSelf =
   | 'site'
@@ -53,6 +54,11 @@ export interface HealthFacts {
   readonly nextJobsDirectory?: string | undefined
   /** [SPACE-9] */
   readonly hasLostChunks?: boolean
+  /** Number of chunks that have failed their checksum since the start. */
+  readonly corruptChunks?: number
+  readonly logOutage?: LogOutage | undefined
+  /** Whether two processes have recently linked with the key of a member. */
+  readonly runsTwice?: (site: SiteName) => boolean
   /** [SPACE-5] The job data that a disk quota allows, if a write has exceeded one. */
   readonly quotaBytes?: number | undefined
   /** Why `staging.jobs` can hold no task. */

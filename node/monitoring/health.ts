@@ -29,14 +29,14 @@ import { checkAgents } from './agent-contacts.ts'
 import { checkClockSkew, checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
-import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
+import { diskChecks } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { expulsionFinding, governanceChecks } from './governance-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { hostChecks } from './host-findings.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
-import { checkRoutes } from './route-findings.ts'
+import { checkRoutes, checkTwoCopies } from './route-findings.ts'
 import { checkStandby } from './standby-watch.ts'
 import { checkLeases, checkPartitions, checkProbe, checkSubmissions } from './work-findings.ts'
 
@@ -102,8 +102,7 @@ const checks: Readonly<Checks> = {
     }
   },
 
-  disk: checkDisks,
-  damage: checkDamage,
+  ...diskChecks,
 
   database({ commitSeconds }) {
     if (commitSeconds < 10) return undefined
@@ -204,6 +203,7 @@ const checks: Readonly<Checks> = {
 
   standby: checkStandby,
   unreachable: checkRoutes,
+  two_copies: checkTwoCopies,
 
   peer_down({ tables, self, peers, now, unlinkedMs = () => 0 }) {
     const knowing = { view: viewOf(tables), self }
@@ -249,7 +249,6 @@ const checks: Readonly<Checks> = {
   clock_step: checkClockStep,
   future_dates: checkFutureDates,
   clock: checkClockSkew,
-  spool: checkSpool,
   credit_received: (input) => checkCredit(input, 'received'),
   credit_given: (input) => checkCredit(input, 'given'),
   ...creditNoteChecks,

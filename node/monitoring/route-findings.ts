@@ -1,8 +1,9 @@
 // The health check for members that are running but cannot be reached by any route.
 
-import type { Finding } from '../../protocol/api/health.ts'
+import { type Finding } from '../../protocol/api/health.ts'
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { sorted } from '../loop/tables.ts'
 import { unreachableOf } from '../views/site/routes.ts'
 import type { HealthFacts } from './health-facts.ts'
 
@@ -27,5 +28,18 @@ export function checkRoutes(
     todo: 'gridnode sites peers --addresses',
     count: found.length,
     sinceEpochMs: Math.round(facts.now - first.downMs),
+  }
+}
+
+export function checkTwoCopies({
+  tables,
+  runsTwice = () => false,
+}: HealthFacts): Pick<Finding, 'text' | 'todo' | 'count'> | undefined {
+  const sites = sorted(tables, 'members').flatMap(([, { site }]) => (runsTwice(site) ? site : []))
+  if (sites.length === 0) return undefined
+  return {
+    text: `two processes are connecting alternately with the key of ${sites.join(', ')}`,
+    todo: "ask that site's administrator to stop the copy of its data directory",
+    count: sites.length,
   }
 }

@@ -47,7 +47,7 @@ interface SiteHealthParts {
   readonly jobsSpace: JobsSpace
   readonly driver: MeasuredDriver
   readonly measures: Measurements
-  readonly network: Pick<Network, 'unlinkedMs' | 'routeTo' | 'addresses' | 'relayed'>
+  readonly network: Pick<Network, 'unlinkedMs' | 'runsTwice' | 'routeTo' | 'addresses' | 'relayed'>
   readonly siteClock: SiteClock
   readonly startedEpochMs: number
   /** Absent without failover. */
@@ -160,6 +160,9 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       jobsFault: (await parts.jobsSpace.check()).fault,
       nextJobsDirectory: staging.nextJobsDirectory,
       hasLostChunks: parts.chunks.hasLostChunks(),
+      corruptChunks: parts.chunks.usage().corrupt,
+      logOutage: parts.logger.outage(),
+      runsTwice: (site) => parts.network.runsTwice(site),
       quotaBytes: parts.jobsSpace.quotaBytes() ?? parts.chunks.disk.quota.bytesMax(),
       spool: spoolUsage(parts.chunks, parts.config()),
       commitSeconds: Math.max(commit.worst(), commit.pending()),
@@ -186,7 +189,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const stepMs = parts.siteClock.status().step?.byMs
-      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state} ${parts.damage().length}`
+      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state} ${parts.damage().length} ${parts.chunks.usage().corrupt}`
       const isSame = cached?.config === config && cached.stepMs === stepMs && cached.stamp === stamp
       if (!cached || !isSame || atMs - cached.atMs > cacheMs) {
         cached = { atMs, config, stepMs, stamp, response: runChecks() }

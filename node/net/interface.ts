@@ -145,6 +145,8 @@ export interface Network {
   unlinkedMs(site: SiteName): number
   /** Returns whether the site has been linked since startup. */
   wasLinked(site: SiteName): boolean
+  /** Returns whether two processes have recently linked with the site's key. */
+  runsTwice(site: SiteName): boolean
   /** Opens a link to a member that has none. `onPeer` reports the result. */
   reach(site: SiteName): void
   peersUp(): SiteName[]

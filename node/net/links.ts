@@ -62,6 +62,7 @@ export interface Links {
   /** Returns the time since the last link closed or the peer became known; 0 while it is linked. */
   unlinkedMs(id: string): number
   wasLinked(id: string): boolean
+  runsTwice(id: string): boolean
   /** Opens an on-demand link. */
   reach(known: Known): void
   /** Like `reach`, but waits for the result. */
@@ -96,6 +97,8 @@ interface Peer {
   failures: number
   /** The peer's recent incarnations, ending with the one linked most recently. */
   incarnations: string[]
+  /** When an earlier incarnation last returned. */
+  twiceMs?: number
   /** Delays reporting a failed on-demand link, because the peer's own stream may still arrive. */
   unreachableTimer: Timer | undefined
   /** Resolved when the peer is linked or reported as unreachable. */
@@ -267,6 +270,7 @@ export function openLinks(options: LinksOptions): Links {
       remoteIncarnation,
     ].slice(-4)
     if (!isSecond) return
+    peer.twiceMs = clock.monotonicMs()
     counters.add('linksOfTwoCopies')
     log(
       'warn',
@@ -400,6 +404,9 @@ export function openLinks(options: LinksOptions): Links {
     clockAheadMs: (id) => peers.get(id)?.clockAheadMs ?? 0,
     versionOf: (id) => peers.get(id)?.version,
     wasLinked: (id) => !!peers.get(id)?.linkedMs,
+    // Each copy redials within this time.
+    runsTwice: (id) =>
+      clock.monotonicMs() - (peers.get(id)?.twiceMs ?? -Infinity) < 4 * bounds.redialMaxMs,
     unlinkedMs(id) {
       const peer = peers.get(id)
       return !peer || peer.link ? 0 : clock.monotonicMs() - peer.unlinkedSinceMs

@@ -203,6 +203,7 @@ function networkOf(
       }
     },
     isUp: (site) => linkTo(members, links, site) !== undefined,
+    runsTwice: (site) => links.runsTwice(members.bySite(site)?.id ?? ''),
     versionOf: (site) => links.versionOf(members.bySite(site)?.id ?? ''),
     wasLinked: (site) => links.wasLinked(members.bySite(site)?.id ?? ''),
     unlinkedMs: (site) => links.unlinkedMs(members.bySite(site)?.id ?? ''),

@@ -2,19 +2,13 @@
 // atomically and synced before `save` returns. All drivers use it, and each stores its own fields
 // in `note`.
 
-import {
-  closeSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  writeSync,
-} from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { syncDirectory } from '../system/files.ts'
+import { crc32 } from 'node:zlib'
+import { shellWord } from '../../protocol/base/shell-word.ts'
+import { isRecord, parseJson } from '../system/decoding.ts'
+import { Problem } from '../system/failure.ts'
+import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Submission } from './driver.ts'
 import { withHeldVariables } from './system-entry.ts'
@@ -51,13 +45,8 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
     },
     save(tranche) {
       const path = pathOf(tranche.submission.tag)
-      const handle = openSync(temporaryName(path), 'w', 0o600)
-      try {
-        writeSync(handle, JSON.stringify(tranche))
-        fsyncSync(handle)
-      } finally {
-        closeSync(handle)
-      }
+      const text = JSON.stringify({ ...tranche, checksum: crc32(JSON.stringify(tranche)) })
+      writeSynced(temporaryName(path), Buffer.from(text), { flag: 'w', mode: 0o600 })
       renameSync(temporaryName(path), path)
       syncDirectory(directory)
     },
@@ -67,12 +56,17 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
   }
 }
 
-/**
- * Does not validate the file, because only `save` writes it, and renames it only when it is
- * complete.
- */
+/** The files of earlier releases have no checksum. @throws Problem */
 function readTranche<Note>(path: string): StoredTranche<Note> {
-  return JSON.parse(readFileSync(path, 'utf8')) as StoredTranche<Note>
+  const parsed = parseJson(readFileSync(path, 'utf8'))
+  const { checksum, ...tranche } = isRecord(parsed) ? parsed : {}
+  const isIntact = checksum === undefined || checksum === crc32(JSON.stringify(tranche))
+  if (isIntact && 'submission' in tranche) return tranche as unknown as StoredTranche<Note>
+  throw new Problem(
+    'system',
+    `${path} is damaged; check the disk, and delete the file: rm ${shellWord(path)}. Its tasks ` +
+      'are then reported as lost',
+  )
 }
 
 /**

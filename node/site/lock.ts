@@ -29,6 +29,7 @@ import { entropy } from '../system/entropy.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile, replaceFile } from '../system/files.ts'
 import { bootId, machineName } from '../system/machine-identity.ts'
+import { writeAll } from '../system/write-all.ts'
 
 export interface Lock {
   /** Idempotent. */
@@ -175,8 +176,7 @@ function touch(path: string): void {
   void open(path, 'r+')
     .then(async (handle) => {
       await using file = handle
-      const bytes = await file.readFile()
-      await file.write(bytes, 0, bytes.length, 0)
+      await writeAll(file, await file.readFile(), 0)
     })
     .catch(() => undefined)
 }

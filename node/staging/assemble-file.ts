@@ -9,9 +9,10 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { chunkLength, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { orAborted } from '../system/waiting.ts'
+import { writeAll } from '../system/write-all.ts'
 import { hashChunk } from '../web/chunk-hash.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { readAll, writeAll, writeSparse } from './confined.ts'
+import { readAll, writeSparse } from './confined.ts'
 import { quoted, StagingError } from './staging-error.ts'
 import { fetchInto, type ChunkSink, type ChunkTransfer } from './transfer.ts'
 
@@ -142,7 +143,7 @@ async function fetchFiles(peer: Peer, all: readonly WaitingFile[]): Promise<void
         throw new StagingError('CHUNK_MISMATCH', `the data does not match chunk ${hash}`)
       const receivers = wantedBy(hash)
       wanting.delete(hash)
-      for (const file of receivers) await file.write(hash, bytes).catch(file.fail)
+      for (const one of receivers) await one.write(hash, bytes).catch(one.fail)
     },
   }
   await fetchInto({ ...peer, store, signal: abandoned.signal }, lengths, undefined).catch(

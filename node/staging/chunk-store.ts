@@ -352,7 +352,7 @@ class Spool implements ChunkStore {
       // Another time indicates that the chunk was collected and stored again meanwhile.
       if (!isInDatabase(known) || known.usedEpochMs !== chunk.usedEpochMs) return
       index.set(hash, { ...known, sizeBytes: 0 })
-      this.#corrupt++
+      this.#noteCorrupt(hash)
     })
     return undefined
   }
@@ -374,10 +374,15 @@ class Spool implements ChunkStore {
       if (found && found.ino !== corruptIno) return
       if (found) {
         rmSync(files.pathOf(hash), { force: true })
-        this.#corrupt++
+        this.#noteCorrupt(hash)
       } else if (index.get(hash).references > 0) this.#lostEpochMs = this.#parts.now()
       index.set(hash, { ...index.get(hash), sizeBytes: 0 })
     })
+  }
+
+  #noteCorrupt(chunk: Hash): void {
+    this.#corrupt++
+    this.#parts.logger?.warn('removed a chunk that fails its checksum; check the disk', { chunk })
   }
 
   #putChecked(hash: Hash, bytes: Uint8Array): Promise<void> {

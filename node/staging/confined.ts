@@ -10,6 +10,7 @@ import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { ignoreAbsent, ignoring } from '../system/failure.ts'
+import { writeAll } from '../system/write-all.ts'
 import { callsOf } from './file-calls.ts'
 
 /**
@@ -159,18 +160,6 @@ export async function createFile(
 /** Returns the absolute path of the file behind a handle, with links resolved. */
 export function realPathOf(handle: FileHandle): Promise<string> {
   return callsOf(handle).readlink(pathOf(handle))
-}
-
-/** Writes all of `bytes` at `position`. */
-export async function writeAll(
-  file: FileHandle,
-  bytes: Uint8Array,
-  position: number,
-): Promise<void> {
-  for (let done = 0; done < bytes.length;) {
-    const { bytesWritten } = await file.write(bytes, done, bytes.length - done, position + done)
-    done += bytesWritten
-  }
 }
 
 export const holeBytes = 64 * 1024

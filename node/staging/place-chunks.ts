@@ -8,6 +8,7 @@
 import { constants, fchmodSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
 import type { FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
+import { writeAllSync } from '../system/write-all.ts'
 import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
 import {
@@ -17,7 +18,6 @@ import {
   openScoped,
   setTime,
   tryFastPath,
-  writeAll,
   type ScopedDescriptor,
 } from './small-files.ts'
 
@@ -81,7 +81,7 @@ function placeOne(at: ScopedDescriptor, file: PlacedChunk): true {
     O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
     mode,
   )
-  writeAll(created, bytes)
+  writeAllSync(created.fd, bytes, 0)
   fchmodSync(created.fd, mode)
   setTime(created, file)
   return true

@@ -10,7 +10,7 @@ import {
   openSync,
   readSync,
   renameSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -53,12 +53,7 @@ export function readChunk({ path, hash }: ReadChunk): Uint8Array | undefined {
 /** Stores a chunk. Returns false on failure, in which case only the partial file may have changed. */
 export function writeChunk({ path, partial, bytes }: WriteChunk): boolean {
   try {
-    const fd = openSync(partial, 'wx', 0o600)
-    try {
-      if (writeSync(fd, bytes) !== bytes.length) return false
-    } finally {
-      closeSync(fd)
-    }
+    writeFileSync(partial, bytes, { flag: 'wx', mode: 0o600 })
     moveIn(partial, path)
     return true
   } catch (error) {

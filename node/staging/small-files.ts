@@ -22,7 +22,6 @@ import {
   rmdirSync,
   statfsSync,
   unlinkSync,
-  writeSync,
   type Stats,
 } from 'node:fs'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -49,6 +48,7 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { setFileTimeSync } from '../system/file-times.ts'
+import { writeAllSync } from '../system/write-all.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
 import { hasStubMode } from './stubs.ts'
@@ -170,7 +170,7 @@ function placeOne(
         O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
         file.mode,
       )
-      writeAll(created, file.bytes)
+      writeAllSync(created.fd, file.bytes, 0)
       setTime(created, file)
       // The umask may have removed bits.
       fchmodSync(created.fd, file.mode)
@@ -220,12 +220,6 @@ export function ensureDirectory(at: Opened, name: string): void {
     mkdirSync(below(at, name), 0o755)
   } catch (error) {
     if (codeOf(error) !== 'EEXIST') throw error
-  }
-}
-
-export function writeAll({ fd }: ScopedDescriptor, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length;) {
-    done += writeSync(fd, bytes, done, bytes.length - done, done)
   }
 }
 

@@ -6,8 +6,9 @@
 // database. It is not synced, so after a power failure it may be stale or unreadable, and then
 // proves nothing.
 
-import { closeSync, constants, openSync, readFileSync, writeSync } from 'node:fs'
+import { closeSync, constants, openSync, readFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
+import { writeAllSync } from '../system/write-all.ts'
 import { storeError } from './store-error.ts'
 
 export interface CommitCount {
@@ -29,13 +30,7 @@ export function openCommitCount(database: string): CommitCount {
     const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
     return {
       last: parseCommitCount(readFileSync(descriptor, 'latin1')),
-      set(commits) {
-        const line = Buffer.from(lineOf(commits))
-        let written = 0
-        while (written < line.length) {
-          written += writeSync(descriptor, line, written, line.length - written, written)
-        }
-      },
+      set: (commits) => writeAllSync(descriptor, Buffer.from(lineOf(commits)), 0),
       close: () => closeSync(descriptor),
     }
   } catch (error) {

@@ -11,7 +11,7 @@ import {
   renameSync,
   rmSync,
   unlinkSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -56,7 +56,7 @@ function writeAtomically(
     try {
       // The umask may have cleared permission bits.
       fchmodSync(handle, mode)
-      writeSync(handle, text)
+      writeFileSync(handle, text)
       fsyncSync(handle)
     } finally {
       closeSync(handle)
@@ -75,12 +75,5 @@ export function writeSynced(
   bytes: Uint8Array,
   { flag, mode }: { readonly flag: 'w' | 'wx'; readonly mode: number },
 ): void {
-  const file = openSync(path, flag, mode)
-  try {
-    let written = 0
-    while (written < bytes.length) written += writeSync(file, bytes, written)
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
+  writeFileSync(path, bytes, { flag, mode, flush: true })
 }

@@ -20,11 +20,18 @@ export interface Logger {
   with(fields: Fields): Logger
   /** Returns the number of lines by level, and of dropped lines as `left_out`. */
   counters(): Readonly<Record<string, number>>
+  /** Returns the lines that the sink has rejected since it last accepted one. */
+  outage(): LogOutage | undefined
+}
+
+export interface LogOutage {
+  readonly lines: number
+  readonly cause: string
 }
 
 /** The destination of a logger: `process.stderr`, or an array in a test. */
 export interface Sink {
-  write(line: string): unknown
+  write(line: string, done: (error?: Error | null) => void): unknown
   /** Number of buffered bytes not yet written. */
   readonly writableLength?: number
 }
@@ -62,14 +69,20 @@ export function createLogger(options: LoggerOptions): Logger {
     const earned = (elapsedMs * options.linesPerSecondMax) / 1_000
     bucket.tokens = Math.min(options.linesPerSecondMax, bucket.tokens + earned)
   }
+  let outage: LogOutage | undefined
+  const onWritten = (error?: Error | null): void => {
+    if (error) counts.left_out += 1
+    else bucket.leftOut += outage?.lines ?? 0
+    outage = error ? { lines: (outage?.lines ?? 0) + 1, cause: error.message } : undefined
+  }
   const write = (epochMs: number, level: Level, text: string, fields: Fields): void => {
     const shown = plain(fields, 0) as Fields
     const format = options.readable ? readableLine : jsonLine
     const line = format(epochMs, level, hide(cut(text)), shown)
     try {
-      options.sink.write(line)
-    } catch {
-      counts.left_out += 1
+      options.sink.write(line, onWritten)
+    } catch (error) {
+      onWritten(error as Error)
     }
   }
   const log = (level: Level, text: string, fields: Fields): void => {
@@ -97,6 +110,7 @@ export function createLogger(options: LoggerOptions): Logger {
     error: (text, fields = {}) => log('error', text, { ...own, ...fields }),
     with: (fields) => wrap({ ...own, ...fields }),
     counters: () => ({ ...counts }),
+    outage: () => outage,
   })
   return wrap({})
 }
@@ -106,8 +120,6 @@ export function stderrLogger(options: {
   readonly level: Level
   readonly linesPerSecondMax: number
 }): Logger {
-  // A closed stderr must not terminate the daemon.
-  process.stderr.on('error', () => {})
   return createLogger({
     ...options,
     sink: process.stderr,

@@ -14,7 +14,6 @@ import {
   statSync,
   symlinkSync,
   writeFileSync,
-  writeSync,
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { statusFile } from '../../../node/overflow/service/status.ts'
@@ -230,7 +229,7 @@ export function removeChange(spool: string, id: number): void {
 /** Without a code, the job has no outcome. */
 export function endProxy(proxy: Proxy, code = -1): void {
   write(proxy, 'exit', code)
-  withFifo(proxy.path, (descriptor) => writeSync(descriptor, '\n'))
+  withFifo(proxy.path, (descriptor) => writeFileSync(descriptor, '\n'))
 }
 
 export function killProxy({ pid }: Proxy): void {

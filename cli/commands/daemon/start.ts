@@ -8,6 +8,7 @@ import { rejectWords } from '../../base/arguments.ts'
 import { infoIfRunning } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
+import { outliveOutput } from '../../base/terminal.ts'
 
 export const start: Command = {
   usage: ['[options]'],
@@ -57,6 +58,7 @@ const restartDelayMs = 500
 async function runStart(context: Context): Promise<number> {
   const { args } = context
   rejectWords(args)
+  outliveOutput()
   await warnOfDirectoryOverride(context)
   if (args.flag('attached'))
     return (await import('../remote/connect/attached.ts')).runAttached(context)

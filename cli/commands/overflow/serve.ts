@@ -9,8 +9,10 @@ import { openClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import { outliveOutput } from '../../base/terminal.ts'
 
 export async function serve(context: Context): Promise<number> {
+  outliveOutput()
   const { terminal } = context
   requireRoot('serve')
   for (const path of Object.values(overflowPaths)) requireTrusted(path)

@@ -10,6 +10,7 @@ import { underHeading, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
+import { outliveOutput } from '../../base/terminal.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { checkExpressions } from '../../submit/job-script.ts'
 import { statusOf } from '../../submit/local-paths.ts'
@@ -90,6 +91,7 @@ export const tes: Command = {
 }
 
 async function runTes(context: Context): Promise<number> {
+  outliveOutput()
   const { args, terminal } = context
   const settings = await settingsOf(context)
   const port = args.value('port')

@@ -12,7 +12,7 @@ import {
   opendirSync,
   openSync,
   readdirSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { readAtMost } from '../../system/bounded-read.ts'
@@ -85,7 +85,7 @@ export function replyTo(spool: string, { uid, id, change }: ChangeRequest, refus
   const line = `${refusal.slice(0, replyLengthMax).replaceAll('\n', '; ')}\n`
   withChanges(spool, uid, (directory) =>
     withOpen(pathOf(directory, `${id}`), O_RDWR | O_APPEND, (fd) => {
-      if (changeIn(fd, uid) === change) writeSync(fd, line)
+      if (changeIn(fd, uid) === change) writeFileSync(fd, line)
     }),
   )
 }

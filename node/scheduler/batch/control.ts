@@ -10,7 +10,7 @@ import {
   mkdirSync,
   openSync,
   rmSync,
-  writeSync,
+  writeFileSync,
 } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -166,7 +166,7 @@ function writeControlFile(path: string, text: string, appends: boolean): void {
     const stats = fstatSync(handle)
     if (!stats.isFile() || stats.nlink !== 1) throw new Error(`${path} was replaced by the job`)
     if (!appends) ftruncateSync(handle, 0)
-    writeSync(handle, text)
+    writeFileSync(handle, text)
   } finally {
     closeSync(handle)
   }

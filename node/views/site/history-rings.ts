@@ -5,6 +5,7 @@
 
 import type { FileHandle } from 'node:fs/promises'
 import { minuteMs } from '../../../protocol/base/units.ts'
+import { writeAll } from '../../system/write-all.ts'
 
 export interface RingPoint {
   readonly epochMs: number
@@ -49,7 +50,7 @@ export async function writePoint(
   for (const [at, value] of [slot, ...numbers].entries()) {
     bytes.writeUInt32BE(Math.min(numberMax, Math.max(0, value)), at * 4)
   }
-  await file.write(bytes, 0, pointBytes, offsetOf(row, ring, slot))
+  await writeAll(file, bytes, offsetOf(row, ring, slot))
 }
 
 /** Reads the slot that contains `epochMs`. Returns undefined if it has no value yet. */

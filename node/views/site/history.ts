@@ -15,6 +15,7 @@ import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
+import { writeAll } from '../../system/write-all.ts'
 import {
   nameBytes,
   readPoint,
@@ -221,7 +222,7 @@ async function nameRow(
 ): Promise<void> {
   const empty = Buffer.alloc(rowBytes)
   empty.write(site, 'latin1')
-  await file.write(empty, 0, rowBytes, row * rowBytes)
+  await writeAll(file, empty, row * rowBytes)
   for (const [before, its] of rows) if (its === row) rows.delete(before)
   rows.set(site, row)
 }

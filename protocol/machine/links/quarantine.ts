@@ -1,6 +1,6 @@
 // Stops a site from issuing statements when its database is older than statements it has already
-// issued, because it would contradict its own signature. Reads still work. Only an operator can end
-// the quarantine, by starting a new epoch (docs/admin/recovery.md).
+// issued, because it would contradict its own signature. It leaves the network, and reads still work.
+// Only an operator can end the quarantine, by starting a new epoch (docs/admin/recovery.md).
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
@@ -13,6 +13,7 @@ export function quarantine(turn: Turn, peer: SiteName, detail: string): void {
   count(turn, 'quarantined')
   turn.view.put('quarantine', 'own', { peer, detail, epochMs: turn.now })
   turn.effects.push({ kind: 'alarm', detail: alarmText(peer, detail) })
+  turn.trailing.push({ kind: 'connectMembers' })
 }
 
 /** Returns the quarantine message for the daemon's log and for users. */

@@ -60,7 +60,7 @@ async function created(ctx: Context): Promise<string> {
 }
 
 async function opened(ctx: Context, path: string): Promise<Store> {
-  const store = await openStore(path)
+  const store = await openStore(path, { allowDamage: true })
   ctx.after(() => store.close())
   return store
 }
@@ -90,7 +90,7 @@ async function assertComplete(store: Pick<Store, 'range'>): Promise<void> {
 
 /** Also rebuilds the database if that is needed, and returns whether it was. */
 async function recovered(ctx: Context, source: string): Promise<boolean> {
-  const store = await openStore(source)
+  const store = await openStore(source, { allowDamage: true })
   await assert.rejects(store.copyTo(`${source}.backup`), /damaged/)
   const needsRebuild = (await repaired(store, peerCopy)).length > 0
   await assertComplete(checkedReads(store, () => {}))

@@ -163,6 +163,9 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   config_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'misspelled' }] }),
   pending_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'unchecked' }] }),
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
+  checksums: () => ({ corruptChunks: 2 }),
+  log: () => ({ logOutage: { lines: 3, cause: 'ENOSPC' } }),
+  two_copies: ({ host }) => ({ runsTwice: (site) => site === host.name }),
   account_pool: () => ({ poolFaults: [{ text: 'cannot clean pool account g1', todo: 'fix it' }] }),
   stray_jobs: ({ world: { nowMs: epochMs }, host }) => ({
     strayJobs: [

@@ -70,7 +70,8 @@ t(
     const [directory, target] = [join(disk, 'site'), join(disk, 'backup')]
     mkdirSync(join(directory, 'db'), { recursive: true })
     writeFileSync(join(directory, 'db', '000005.ldb'), Buffer.alloc(4 * 2 ** 20))
-    const store = { copyTo: () => Promise.reject(new Error('the copy has started')) }
+    const copyTo = () => Promise.reject(new Error('the copy has started'))
+    const store = { copyTo, get: copyTo }
     await assert.rejects(backUp({ directory, store, target }), /a backup of 4 MiB would leave less/)
   },
 )

@@ -7,6 +7,7 @@ import { formatDuration } from '../../../../protocol/base/units.ts'
 import type { Command, Context } from '../../../base/command.ts'
 import { exitCodes, failure, hasCode, messageOf, usageFailure } from '../../../base/failure.ts'
 import { printable } from '../../../base/output.ts'
+import { outliveOutput } from '../../../base/terminal.ts'
 import {
   describeHost,
   environmentWarnings,
@@ -74,6 +75,7 @@ const stopMs = 30_000
 const uninstallMs = 600_000
 
 async function runConnect({ args, terminal, json }: Context): Promise<number> {
+  outliveOutput()
   const targets = targetsOf(args)
   const hosts = targets.map(({ host }) => host)
   const removal = args.flag('remove') ? openRemoval(hosts, args.flag('force')) : undefined
