@@ -60,7 +60,9 @@ export function openUndoLog(
   revalidate([file])
   const all = new Map(readEntries(file).map((one) => [one.path, one]))
   const store = (): void => {
-    if (mkdirSync(directory, { recursive: true, mode: 0o700 })) prune(dirname(directory), jobsMax)
+    const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 })
+    // Listing the directory every time would make each job cost as much as all before it.
+    if (isNew && job.endsWith('00')) prune(dirname(directory), jobsMax)
     replaceThrough({ path: file, part: `${file}.part` }, JSON.stringify([...all.values()]))
   }
   return {

@@ -3,8 +3,7 @@
 // minute. GRIDNODE_TEST_MINUTES sets another length.
 // time limit: 9000 s
 
-import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, globSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
@@ -30,6 +29,21 @@ function usageOf(site: Site): Record<string, number> {
   }
 }
 
+/** The state keeps this many jobs, so a user who has run as many starts the test. */
+const earlierJobs = 20_000
+
+function addEarlierJobs(state: string, job: string): void {
+  for (const path of globSync(`${state}/**/*${job}`))
+    for (let count = 1; count < earlierJobs; count++)
+      cpSync(path, path.replace(job, String(count).padStart(12, '0')), { recursive: true })
+}
+
+/** Returns the number of entries of each directory that is not named after a job. */
+function entriesIn(state: string): Record<string, number> {
+  const directories = globSync(['*/', 'batch/*/'], { cwd: state })
+  return Object.fromEntries(directories.map((one) => [one, readdirSync(join(state, one)).length]))
+}
+
 t('memory, descriptors and state level off, and the ledgers verify', async (ctx) => {
   const folder = ctx.tmp()
   const options = [
@@ -47,6 +61,19 @@ t('memory, descriptors and state level off, and the ledgers verify', async (ctx)
   await waitForLinks({ sites })
   const user = place(folder, 'work', { node: sites[0]!.directory, flavour: 'slurm' })
   writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nsort data >result\n')
+  const state = join(user.env['HOME']!, '.local/state/gridnode')
+  const submit = async (turn: number): Promise<void> => {
+    const text = `${turn}\n`.repeat(2_000)
+    writeFileSync(join(user.directory, 'data'), text)
+    const host = sites[1 + (turn % 2)]!.name
+    const ran = await follow(user, ['sbatch', '-W', '-o', 'log', '-M', host, 'job.sh'])
+    assert.equal(ran.code, 0, ran.err)
+    assert.equal(readFileSync(join(user.directory, 'result'), 'utf8'), text)
+  }
+  // The second job replaces the files of the first.
+  for (const turn of [100_000, 100_001]) await submit(turn)
+  addEarlierJobs(state, readdirSync(join(state, 'batch/undo'))[0]!)
+  const before = entriesIn(state)
   const endMs = performance.now() + minutes * 60_000
   const repeat = async (intervalMs: number, work: (turn: number) => Promise<void>) => {
     for (let turn = 0; performance.now() < endMs; turn++)
@@ -65,23 +92,14 @@ t('memory, descriptors and state level off, and the ledgers verify', async (ctx)
         jobs++
       }),
     ),
-    repeat(everyMs.batch, async (turn) => {
-      writeFileSync(join(user.directory, 'data'), `${turn}\n`.repeat(2_000))
-      const host = sites[1 + (turn % 2)]!.name
-      const ran = await follow(user, ['sbatch', '-W', '-o', 'log', '-M', host, 'job.sh'])
-      assert.equal(ran.code, 0, ran.err)
-      assert.equal(readFileSync(join(user.directory, 'result'), 'utf8'), `${turn}\n`.repeat(2_000))
-      jobs++
-    }),
+    repeat(everyMs.batch, (turn) => submit(turn).then(() => void jobs++)),
     repeat(everyMs.backup, async () => {
       for (const { directory } of sites) {
         rmSync(`${directory}.backup`, { recursive: true, force: true })
         const ran = await gridnode('admin', 'backup', '--dir', directory, `${directory}.backup`)
         assert.equal(ran.code, 0, ran.err)
       }
-      const du = ['-c', 'du -sk "$HOME/.local/state" 2>/dev/null || :']
-      const state = Number.parseInt(`0${String(execFileSync('sh', du, { env: user.env }))}`)
-      samples.push(Object.assign({ 'state KiB': state }, ...sites.map(usageOf)))
+      samples.push(Object.assign({}, ...sites.map(usageOf)))
       console.log(samples.length, `${jobs} jobs`, JSON.stringify(samples.at(-1)))
     }),
   ])
@@ -89,6 +107,10 @@ t('memory, descriptors and state level off, and the ledgers verify', async (ctx)
   // A start compares the database with its last commit.
   for (const site of sites) await site.stop().then(() => site.start())
   await allVerify(folder, sites)
+  for (const [directory, count] of Object.entries(entriesIn(state))) {
+    console.log(`${directory}: ${before[directory] ?? 0} entries before, ${count} after`)
+    assert.ok(count <= (before[directory] ?? 0) + 50, directory)
+  }
   const quarter = Math.floor(samples.length / 4)
   for (const name of Object.keys(samples[0]!)) {
     const [third, last] = [samples.slice(-2 * quarter, -quarter), samples.slice(-quarter)].map(
