@@ -1,4 +1,4 @@
-// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and five system calls.
+// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and a few calls of libc.
 // It declares what it uses of Node's stable ABI, so that it compiles without Node's headers.
 
 #include <fcntl.h>
@@ -301,6 +301,15 @@ static Value write_attribute(Env env, Handle info) {
   return value;
 }
 
+// Only glibc has it.
+__attribute__((weak)) int malloc_trim(size_t);
+
+static Value trim(Env env, Handle info) {
+  (void)env, (void)info;
+  if (malloc_trim) malloc_trim(0);
+  return NULL;
+}
+
 Value napi_register_module_v1(Env env, Value exports) {
   Value value;
   MUST(napi_create_function(env, NULL, 0, sha256, NULL, &value));
@@ -317,6 +326,8 @@ Value napi_register_module_v1(Env env, Value exports) {
   MUST(napi_set_named_property(env, exports, "readAttribute", value));
   MUST(napi_create_function(env, NULL, 0, write_attribute, NULL, &value));
   MUST(napi_set_named_property(env, exports, "writeAttribute", value));
+  MUST(napi_create_function(env, NULL, 0, trim, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "trim", value));
   MUST(napi_create_int32(env, useful_lanes(), &value));
   MUST(napi_set_named_property(env, exports, "lanes", value));
   return exports;

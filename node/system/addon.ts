@@ -11,6 +11,8 @@ export interface Addon {
   readonly lanes: number
   /** Hashes up to 8 buffers of one length in the thread pool, and returns the joined digests. */
   sha256(...buffers: Uint8Array[]): Promise<Buffer>
+  /** Returns the free memory of malloc to the system. */
+  trim(): void
   /** Returns -1 on failure. */
   dup(fd: number): number
   /** Returns the user ID at the other end of a Unix socket, or -1. */
