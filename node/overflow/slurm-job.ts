@@ -4,6 +4,7 @@ import { clip } from '../../protocol/base/clip.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { parseExpression } from '../../protocol/scripts/node-facts.ts'
 import { readSlurmTime } from '../../protocol/scripts/options/quantities.ts'
+import { listedPhaseOf } from '../scheduler/slurm/output.ts'
 
 export { isOverflowPartition } from '../scheduler/native/slurm-proxies.ts'
 
@@ -71,7 +72,7 @@ export function parseJobs(text: string): SlurmJob[] {
 function stateOf(state: string): SlurmJob['state'] {
   if (state === 'COMPLETING') return 'completing'
   if (endedStates.test(state)) return 'ended'
-  return /^(PENDING|REQUEUE|SPECIAL_EXIT|RESV_DEL_HOLD)/.test(state) ? 'pending' : 'running'
+  return listedPhaseOf(state) === 'queued' ? 'pending' : 'running'
 }
 
 /**

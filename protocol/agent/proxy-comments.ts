@@ -32,6 +32,8 @@ export function outcomeText(task: RunTask | undefined): string {
   const { site, startedEpochMs, endedEpochMs = 0, cpuMs, memoryBytesPeak, reason } = task
   const duration = (ms: number): string => formatDuration(Math.max(0, Math.round(ms / 1_000)))
   return [
+    // Slurm shows this state only if the proxy itself runs out of memory.
+    ...(reason === 'memory' ? ['OUT_OF_MEMORY'] : []),
     `ran at ${site} for ${duration(endedEpochMs - startedEpochMs)}`,
     ...(cpuMs === undefined ? [] : [`CPU time ${duration(cpuMs)}`]),
     ...(memoryBytesPeak ? [`memory ${formatBytes(memoryBytesPeak)}`] : []),

@@ -134,7 +134,7 @@ async function changeForPending(
   if (returned && !isInProxyPartition(service, job)) {
     if (isUnfinished(stored))
       return () => (known.returning ? finishReturn : finishMoveBack)(service, job, stored)
-    // [ADMIT-12] Only a job with a record is released after a failed launch.
+    // [ADMIT-12] The job is not settled until it has been released.
     const isSettled = returned + saveSecondsMax < nowSeconds() && !job.hasLaunchFailed
     if (isSettled && isMarked(job, known)) return () => release(service, job, known)
     if (isSettled) records.proxies.delete(job.id)

@@ -293,10 +293,15 @@ function requireIds({ JobID, ArrayJobID, UserID, ArrayTaskID }: JobRow): void {
     throw new Failure('malformed', 'squeue printed an invalid ID')
 }
 
+/** Slurm also holds a job whose failures have reached MaxBatchRequeue, which is the site's decision. */
+const failedLaunch = /^(launch|user.env.retrieval).failed.requeued.held/
+
 function jobOf(row: JobRow): QueuedJob {
   const resources = row['tres-alloc']
   const [, memory = '0', unit = 'M'] = /\bmem=(\d{1,9}(?:\.\d+)?)([MGT])/.exec(resources) ?? []
   const isBatch = row.BatchFlag !== '0'
+  // These are the states of jobs that have been requeued.
+  const state = /^(SPECIAL_EXIT|REQUEUE_HOLD|EXPEDITING)$/.test(row.State) ? 'PENDING' : row.State
   const local = row.HetJobID + row.Licenses + row.ReqNodes + row.Reservation
   return {
     id: Number(row.JobID),
@@ -308,8 +313,7 @@ function jobOf(row: JobRow): QueuedJob {
     account: row.Account,
     qos: row.QOS,
     reason: row.Reason,
-    // These are the states of jobs that have been requeued and held.
-    state: /^(SPECIAL_EXIT|REQUEUE_HOLD)$/.test(row.State) ? 'PENDING' : row.State,
+    state,
     // The long text is how Slurm describes `Resources` if partitions share nodes.
     isReady:
       row.State === 'PENDING' && /^(Resources$|Priority$|Nodes required for job)/.test(row.Reason),
@@ -340,7 +344,7 @@ function jobOf(row: JobRow): QueuedJob {
     ...(exclusivityOf(row) === 'NODE' && { isExclusive: true }),
     ...(row.OverSubscribe === 'YES' && { isOversubscribed: true }),
     isBilled: /\bbilling=[1-9]/.test(resources),
-    hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
+    hasLaunchFailed: state === 'PENDING' && failedLaunch.test(row.Reason),
     comment: row.Comment,
     mark: markOf(row.Comment),
   }

@@ -1,7 +1,10 @@
 // [ADMIT-12] Resumes the proxy nodes and releases the jobs that a crash of slurmctld, or a reboot of
 // the proxy machine, has left out of service.
 
-import { nameOf, parseNodes, readJob, scontrol, type QueuedJob } from './slurm.ts'
+import { messageOf } from '../../system/failure.ts'
+import { isInProxyPartition } from './moves.ts'
+import { command, nameOf, parseNodes, readJob, scontrol, type QueuedJob } from './slurm.ts'
+import { asUser } from './start-agent.ts'
 import { nowSeconds, type Service } from './state.ts'
 
 const releasesPerJobMax = 3
@@ -17,22 +20,34 @@ export function openUnblocking(service: Service): () => Promise<void> {
       await scontrol(settings, 'update', `NodeName=${name}`, 'State=RESUME')
       log(`node ${name}: resumed after Slurm took it out of service`)
     }
-    for (const id of releases.keys()) if (!records.proxies.has(id)) releases.delete(id)
+    const queued = new Set(service.queue.jobs.map(({ id }) => id))
+    for (const id of releases.keys()) if (!queued.has(id)) releases.delete(id)
     for (const job of service.queue.jobs) {
       const count = releases.get(job.id) ?? 0
-      if (!job.hasLaunchFailed || !records.proxies.has(job.id) || service.signal.aborted) continue
+      if (!job.hasLaunchFailed || !wasMoved(service, job) || service.signal.aborted) continue
       if (handled.has(job) || count >= releasesPerJobMax) continue
       handled.add(job)
       releases.set(job.id, count + 1)
       await service.attempt('unblock a job', async () => {
-        // An administrator may have held it since.
+        // Its owner may have released and held it since.
         if (!(await readJob(settings, job.id))?.hasLaunchFailed) return
         // The record must last until the controller has saved the release.
         const known = records.proxies.get(job.id)
         if (known?.returned) records.proxies.set(job.id, { ...known, returned: nowSeconds() })
-        await scontrol(settings, 'release', nameOf(job))
-        log(`job ${nameOf(job)}: released after a failed launch`)
+        // An administrator's hold keeps the text of the failed launch, but its owner cannot end it.
+        const { prefix } = await asUser(job.uid)
+        try {
+          await command(settings, [...prefix, 'scontrol', 'release', nameOf(job)])
+          log(`job ${nameOf(job)}: released after a failed launch`)
+        } catch (error) {
+          log(`job ${nameOf(job)}: stays held after a failed launch: ${messageOf(error)}`)
+        }
       })
     }
   }
+}
+
+/** A crash of the service may have lost the record. */
+function wasMoved(service: Service, job: QueuedJob): boolean {
+  return service.records.proxies.has(job.id) || isInProxyPartition(service, job) || !!job.mark
 }

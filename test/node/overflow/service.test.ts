@@ -262,10 +262,11 @@ t('a missing or old status means that the service has stopped', (ctx) => {
 })
 
 t('[ADMIT-12] only a hold for a failed launch is released', () => {
-  const reasons = ['launch failed requeued held', 'JobHeldAdmin', 'JobHeldUser']
+  const failures = ['launch failed requeued held', 'user env retrieval failed requeued held']
+  const reasons = [...failures, 'JobHeldAdmin', 'JobHeldUser']
   assert.equal(
     reasons.map((Reason) => queued({ Reason }).hasLaunchFailed),
-    [true, false, false],
+    [true, true, false, false],
   )
 })
 

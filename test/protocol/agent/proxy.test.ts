@@ -1,6 +1,7 @@
 // Tests the step for a proxy with every stored record, and with the faults that the
 // simulator has found. The simulator covers the rest.
 
+import { outcomeText } from '../../../protocol/agent/proxy-comments.ts'
 import { proxyStateOf, released, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
 import type {
   ProxyAction,
@@ -245,4 +246,9 @@ t('[FORWARD-4] a proxy waits another minute after the hand-over has released its
     return !!proxyStep(31, { ...record, stored, pending }, later, now).record.stored?.returning
   }
   assert.equal([returnsAt(awaiting, 61_000), returnsAt(released(away), 61_000)], [true, false])
+})
+
+t('[FORWARD-3] the comment says that a job has exceeded its memory', () => {
+  const task = { site: 'b', startedEpochMs: 1_000, endedEpochMs: 3_000, reason: 'memory' }
+  assert.match(outcomeText(task as never), /^OUT_OF_MEMORY, ran at b for 2s/)
 })

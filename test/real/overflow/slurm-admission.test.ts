@@ -617,6 +617,25 @@ t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx)
   await runs(id)
 })
 
+t("[ADMIT-12] a release needs no record, and spares an administrator's hold", async (ctx) => {
+  const prolog = join(ctx.tmp(), 'prolog')
+  writeFileSync(prolog, '#!/bin/sh\n[ "$SLURM_JOB_PARTITION" != wide ]\n', { mode: 0o755 })
+  const { sh, submit, job, stop, start, log } = await openRig(ctx, [`Prolog=${prolog}`])
+  await stop()
+  const fail = () => submit('-t 5 -p wide -D / --uid nobody --gid nogroup -H')
+  const [moved, held, other] = [await fail(), await fail(), await fail()]
+  await sh(`scontrol release ${moved},${held},${other}`)
+  for (const id of [moved, held, other])
+    await eventually(async () => (await job(id)).hasLaunchFailed)
+  await sh(
+    `scontrol update job ${moved},${held} Comment='gridnode: returned'; scontrol hold ${held}`,
+  )
+  start()
+  await eventually(() => log.includes(`job ${moved}: released after a failed launch`))
+  await eventually(() => log.some((line) => line.startsWith(`job ${held}: stays held`)))
+  assert.equal([(await job(held)).priority, (await job(other)).priority], [0, 0])
+})
+
 t('[ADMIT-1] a job without another partition shows that overflow is paused', async (ctx) => {
   const { sh, submit, job, listed, spoolOf } = await openRig(ctx)
   await sh('scontrol update PartitionName=grid-proxy State=DOWN')
