@@ -1,7 +1,7 @@
 // [FORWARD-7] Finds the forwarded jobs that their Slurm jobs no longer wait for.
 
 import { requireSuccess, unreadable } from '../batch/shell.ts'
-import { phaseOf } from '../slurm/output.ts'
+import { listedPhaseOf } from '../slurm/output.ts'
 import type { NativeShell } from './native-dialect.ts'
 
 interface Proxy {
@@ -50,7 +50,7 @@ export function proxyStates(text: string, proxies: readonly Proxy[]): ProxyState
     if (!partitions.split(',').some((name) => isOverflowPartition(name, partition))) return 'home'
     // A job that is being requeued is completing too.
     if (state === 'COMPLETING') return 'waiting'
-    const phase = phaseOf(state, 'None', undefined)
+    const phase = listedPhaseOf(state)
     if (phase === undefined) throw unreadable('squeue', state)
     return activePhases.includes(phase) ? 'waiting' : 'ended'
   })

@@ -11,7 +11,7 @@ import { clock } from '../../system/clock.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
-import { parseExit, parseSeconds, phaseOf, reasonOf } from '../slurm/output.ts'
+import { listedPhaseOf, parseExit, parseSeconds, reasonOf } from '../slurm/output.ts'
 import { slurmJobStart } from './job-start.ts'
 import {
   nativeRowOf,
@@ -261,7 +261,7 @@ interface Fields {
 
 function rowOf(fields: Fields, usage = {}): ListedRow | undefined {
   const { id, index, user, state, exit, nodes, start, end, reason = 'None', priority } = fields
-  const phase = phaseOf(state, reason, priority)
+  const phase = listedPhaseOf(state, reason, priority)
   if (phase === undefined || !/^\d{1,10}$/.test(id)) return undefined
   // A job that is cancelled in the queue gets that time as its start.
   const hasRun = phase !== 'cancelled' || !/^(|\(null\)|None assigned)$/.test(nodes.trim())

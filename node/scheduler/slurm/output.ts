@@ -45,7 +45,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     // `--all` also lists jobs that were revoked because another cluster of a Slurm federation runs
     // them.
     if (tag === undefined || state.startsWith('REVOKED')) continue
-    const phase = phaseOf(state, reason, priority)
+    const phase = listedPhaseOf(state, reason, priority)
     const positions = index === 'N/A' || index === '' ? undefined : parseIndexes(index)
     if (!/^[0-9]+$/.test(jobId) || phase === undefined || positions === null) return undefined
     const lasted = parseSeconds(end) - parseSeconds(start)
@@ -116,7 +116,7 @@ export function startOf(
  * Reasons for which Slurm itself holds jobs that cannot start. No user requested such a job hold,
  * so none will release it.
  */
-const heldBySlurm = /^(launch failed|user env retrieval failed|JobHoldMaxRequeue|BadConstraints)/
+const heldBySlurm = /^(launch fail|user env retrieval failed|JobHoldMaxRequeue|BadConstraints)/
 
 /**
  * Maps a JOB STATE CODE of squeue(1) to a phase. Returns undefined for an unknown code.
@@ -126,6 +126,7 @@ const heldBySlurm = /^(launch failed|user env retrieval failed|JobHoldMaxRequeue
 export function phaseOf(state: string, reason = '', priority = ''): BatchPhase | undefined {
   switch (state.trim().split(/[ +]/)[0]) {
     case 'PENDING':
+    case 'EXPEDITING':
     case 'REQUEUED':
     case 'REQUEUE_FED':
     case 'REQUEUE_HOLD':
@@ -164,6 +165,11 @@ export function phaseOf(state: string, reason = '', priority = ''): BatchPhase |
     default:
       return undefined
   }
+}
+
+/** A listed job in a state that a later Slurm adds has not ended, and affects no other job. */
+export function listedPhaseOf(state: string, reason = '', priority = ''): BatchPhase | undefined {
+  return phaseOf(state, reason, priority) ?? (/^[A-Z_]+$/.test(state.trim()) ? 'queued' : undefined)
 }
 
 /**

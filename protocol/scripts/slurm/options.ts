@@ -1,4 +1,4 @@
-// Lists the options of Slurm's sbatch 22.05 and of its pyxis plugin: whether they take a value, how
+// Lists the options of Slurm's sbatch 22.05 to 25.11 and of its pyxis plugin: whether they take a value, how
 // they may be abbreviated, and how each is handled. layout.ts computes the cores, nodes and memory
 // that they request in combination.
 
@@ -53,9 +53,11 @@ const longOptions: ReadonlyMap<string, Takes> = new Map(
     'nodefile= nodelist= nodes= ntasks= ntasks-per-core= ntasks-per-gpu= ntasks-per-node= ' +
     'ntasks-per-socket= ntasks-per-tres= open-mode= output= overcommit oversubscribe ' +
     'parsable partition= power= prefer= priority= profile= propagate? qos= quiet reboot ' +
-    'requeue reservation= signal= sockets-per-node= spread-job switches= tasks-per-node= ' +
+    'requeue? reservation= signal= sockets-per-node= spread-job switches= tasks-per-node= ' +
     'test-only thread-spec= threads-per-core= time= time-min= tmp= uid= usage use-min-nodes ' +
     'verbose version wait wait-all-nodes= wckey= wrap= ' +
+    'consolidate-segments container-id= extra= oom-kill-step? resources= resv-ports? segment= ' +
+    'spread-segments stepmgr tres-bind= tres-per-task= ' +
     'container-image= container-mounts= container-workdir= container-name= container-save= ' +
     'container-env= container-mount-home no-container-mount-home container-remap-root ' +
     'no-container-remap-root container-entrypoint no-container-entrypoint container-writable ' +
@@ -137,11 +139,23 @@ export function findShortOption(letter: string): SbatchOption | undefined {
   return name === undefined ? undefined : optionOf(name)
 }
 
+/** Returns the options that an entry of --tres-per-task stands for, or else the option itself. */
+export function equivalentOptions(name: string, value: string): { name: string; value: string }[] {
+  if (name !== 'tres-per-task') return [{ name, value }]
+  return value.split(',').map((entry) => {
+    const [, cpus, gpus] =
+      /^(?:cpu[:=](\d+)|gres[/:]gpu[:=]((?:[^:=]+[:=])?\d+))$/.exec(entry) ?? []
+    if (cpus) return { name: 'cpus-per-task', value: cpus }
+    return gpus ? { name: 'gpus-per-task', value: gpus.replace('=', ':') } : { name, value: entry }
+  })
+}
+
 const placement = 'the host selects the nodes and CPUs'
 const ignoredOptions: Readonly<Record<string, string>> = {
   'acctg-freq': 'the host sets the sampling interval',
   clusters: 'only sbatch interprets it as site names; use #GRID --sites instead',
   comment: 'it is only a comment',
+  'consolidate-segments': placement,
   'container-env': "the job's variables always override those of the image",
   'container-name': 'the host caches images by their content',
   'container-readonly': 'the image is always read-only',
@@ -170,6 +184,7 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'no-kill': 'a task fails if it loses a node',
   'ntasks-per-core': placement,
   'ntasks-per-socket': placement,
+  'oom-kill-step': 'the host decides which processes it kills when memory runs out',
   overcommit: 'tasks always have dedicated cores',
   oversubscribe: 'tasks always have dedicated cores',
   prefer: 'it is only a preference; state requirements with #GRID --require',
@@ -177,11 +192,15 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   profile: 'the host configures profiling',
   qos: 'each site sets its own priorities and limits',
   reservation: 'reservations are cluster-specific; the job is queued normally',
+  segment: placement,
   'spread-job': placement,
+  'spread-segments': placement,
+  stepmgr: 'the host configures the management of steps',
   switches: placement,
   'thread-spec': placement,
   'threads-per-core': placement,
   'time-min': 'the walltime is set by --time',
+  'tres-bind': placement,
   'use-min-nodes': placement,
   verbose: 'it applies only to the submission command',
   'wait-all-nodes': placement,
@@ -204,6 +223,8 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
   'container-remap-root': 'a task cannot run as root',
   'container-save': 'the image is read-only',
   'container-writable': "the image is read-only; write to the job's directory or to /tmp",
+  'resv-ports': 'the host may have no ports to reserve',
+  'tres-per-task': 'only cpu and gres/gpu are supported',
 }
 
 const localOptions = /^(cluster-constraint|constraint|exclude|nodefile|nodelist|tmp)$/
@@ -262,7 +283,8 @@ const readers: Readonly<Record<string, (text: string) => Read>> = {
   output: (text) => readPath('stdoutPath', noneIsNull(text)),
   partition: readFirstQueue,
   propagate: readPropagate,
-  requeue: () => ok({ rerun: true }),
+  requeue: (text) =>
+    /^(expedite)?$/.test(text) ? ok({ rerun: true }) : badValue('expedite', text),
   signal: readSignal,
   time: readSlurmTime,
 }

@@ -36,6 +36,7 @@ import { slurmMib } from '../options/quantities.ts'
 import { firstCommandLine, sbatchWords } from '../options/script-lines.ts'
 import { applyLayout, sbatchLayout } from './layout.ts'
 import {
+  equivalentOptions,
   findLongOption,
   findShortOption,
   sbatchOptionNames,
@@ -155,7 +156,8 @@ function readWords(
       }
       value = next.text
     }
-    given.push({ name: found.name, value: value ?? '', line, written: found.written })
+    for (const one of equivalentOptions(found.name, value ?? ''))
+      given.push({ ...one, line, written: found.written })
   }
   return { given, rest: [] }
 }

@@ -55,7 +55,7 @@ export const schedulers: Readonly<Record<Dialect, Scheduler>> = {
       '--job-name=count', '--array=0-15%4', '--time=2:00:00', '--ntasks=8',
       '--nodes=2 --ntasks-per-node=4', '--nodes=2 --tasks-per-node=4', '--cpus-per-task=4',
       '--extra-node-info=2:4', '--sockets-per-node=2 --cores-per-socket=4', '--mincpus=4',
-      '--mem=4G', '--mem=0', '--ntasks=4 --mem-per-cpu=1G', '--gpus=2 --mem-per-gpu=8G',
+      '--tres-per-task=cpu=4', '--mem=4G', '--mem=0', '--ntasks=4 --mem-per-cpu=1G', '--gpus=2 --mem-per-gpu=8G',
       '--gres=gpu:v100:1', '--gres=craynetwork:1', '--gres=mps:50', '--gpus=2', '--nodes=2 --gpus-per-node=2',
       '--ntasks=2 --gpus-per-task=1', '--gpus=2 --cpus-per-gpu=4', '--gpus=2 --ntasks-per-gpu=2',
       '--gpus=2 --ntasks-per-tres=2', '--sockets-per-node=2 --gpus-per-socket=1',

@@ -646,3 +646,16 @@ dialects("#PBS directives that repeat a script's #SBATCH request are reported as
     [[3, '#PBS']],
   )
 })
+
+const newer = suite('newer options of sbatch')
+
+newer('the options of Slurm 25.11 are known, and --tres-per-task stands for older ones', () => {
+  assert.equal(
+    options('#SBATCH -n 2 --tres-per-task=cpu=2,gres/gpu:v100=1 --requeue=expedite'),
+    options('#SBATCH -n 2 -c 2 --gpus-per-task=v100:1 --requeue'),
+  )
+  const placed = '--tres-bind=gres/gpu:closest --oom-kill-step=0 --stepmgr --segment=1'
+  assert.equal(options(`#SBATCH ${placed} --spread-segments --consolidate-segments`), options())
+  for (const option of ['--resv-ports', '--container-id=a', '--tres-per-task=license/a=1'])
+    assert.match(faults(script(`#SBATCH ${option}`)).join(), /supported|no ports/)
+})

@@ -108,7 +108,7 @@ t('rejects output with an unparsable line', () => {
   const tag = tagOf(9)
   for (const line of [
     'slurm is being upgraded',
-    `11|N/A|DREAMING|gn-${tag}|5|6|0|None|`,
+    `11|N/A|?|gn-${tag}|5|6|0|None|`,
     `x|1|RUNNING|gn-${tag}|5|6|0|None|`,
     `11|1-|RUNNING|gn-${tag}|5|6|0|None|`,
     `11|0-3,...|PENDING|gn-${tag}|5|6|0|None|`,
@@ -155,6 +155,14 @@ t('distinguishes a job that its node could not start from a cancelled one', () =
     [failed(line('0', 'n1')), failed(line('0', '')), failed(line('15', 'n1'))],
     [true, undefined, undefined],
   )
+})
+
+t('a state of a later Slurm affects only its own job', () => {
+  const lines = ['EXPEDITING', 'DORMANT', 'RUNNING'].map(
+    (state, at) => `${at + 1}|N/A|${state}|gn-${tagOf(at)}|5|6|0|None|1||`,
+  )
+  const phases = parseJobs(lines.join('\n'))?.map(({ phase }) => phase)
+  assert.equal(phases, ['queued', 'queued', 'running'])
 })
 
 t('parses lists of array indexes', () => {
