@@ -243,9 +243,20 @@ function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readon
   })
 }
 
+/** Every batch command prints these texts, and a name may be another user's. */
+function withPrintable<Of>(of: Of, field: keyof Of): Of {
+  const text = of[field]
+  const shown = typeof text === 'string' ? printable(text) : text
+  return shown === text ? of : { ...of, [field]: shown }
+}
+
 function linesOf(context: Context, row: BatchRow, record: JobRecord | undefined): Line[] {
   const isExpected = record !== undefined || expectsCopyBack(context, row)
-  const base = { row, record, id: shownId(row) }
+  const base = {
+    row: withPrintable(row, 'name'),
+    record: record && withPrintable(record, 'comment'),
+    id: shownId(row),
+  }
   const unplaced = (['waiting', 'parked', 'onHold', 'dropped'] as const).flatMap((kind): Line[] =>
     (row[kind] ?? '') === ''
       ? []

@@ -5,6 +5,7 @@
 // exceeds the rate limit or stderr is not being read. Logging never blocks or throws.
 
 import { isoTime } from '../../protocol/base/months.ts'
+import { controlCharacters } from '../../protocol/base/printable.ts'
 import { clock } from './clock.ts'
 
 export type Level = 'debug' | 'info' | 'warn' | 'error'
@@ -149,7 +150,7 @@ function readableLine(epochMs: number, level: Level, text: string, fields: Field
   })
   const mark = level === 'info' ? '' : `${level}: `
   const line = [isoTime(epochMs).slice(11, 23), mark + text, ...parts].join(' ')
-  const safe = line.replace(/[\u0000-\u001f\u007f-\u009f]/g, ' ')
+  const safe = line.replace(controlCharacters, ' ')
   return `${safe.length > lineBytesMax ? `${safe.slice(0, lineBytesMax)}...` : safe}\n`
 }
 

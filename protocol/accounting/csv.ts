@@ -2,6 +2,8 @@
 // never interpreted as a formula, and numbers, including negative ones, remain numbers. A cell's
 // type, not its content, determines how it is written.
 
+import { controlCharacters } from '../base/printable.ts'
+
 /** Numbers and bigints are written as is; strings are quoted. */
 export type Cell = string | number | bigint | { readonly decimal: string }
 
@@ -9,7 +11,6 @@ export type Cell = string | number | bigint | { readonly decimal: string }
  * Matches text that a spreadsheet could evaluate, also after whitespace or invisible characters.
  */
 const formula = /^[\s\p{Cf}]*['=+\-@＝＋－＠]|^[\s\p{Cf}]*\n/u
-const controls = /[\u0000-\u0009\u000b-\u001f\u007f]/g
 
 export interface CsvForm {
   /** Starts with a byte order mark, so that spreadsheets detect UTF-8. */
@@ -42,6 +43,6 @@ function cellText(cell: Cell, hasCommas: boolean): string {
   if (typeof cell === 'object') return hasCommas ? cell.decimal.replace('.', ',') : cell.decimal
   if (typeof cell !== 'string') return String(cell)
   // A control character must not hide a formula that its removal uncovers.
-  const text = cell.replace(controls, '')
+  const text = cell.replace(controlCharacters, (one) => (one === '\n' ? one : ''))
   return `"${formula.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
 }

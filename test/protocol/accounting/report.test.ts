@@ -242,6 +242,7 @@ t('CSV escapes text that could be a formula, and leaves numbers unquoted', () =>
     '"",-3',
     '',
   ])
+  assert.equal(csvText(['name'], [['a\u009b\u202eb']]), 'name\r\n"ab"\r\n')
   const half = [{ decimal: '-0.500000' }, 'a;b']
   assert.equal(csvText(['credits', 'of'], [half]), 'credits,of\r\n-0.500000,"a;b"\r\n')
   assert.equal(

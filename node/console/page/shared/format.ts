@@ -2,6 +2,7 @@
 
 import type { JobStateName, JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { grouped, roundedCredits } from '../../../../protocol/base/amount-text.ts'
+import { controlCharacters } from '../../../../protocol/base/printable.ts'
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
 
 export { grouped } from '../../../../protocol/base/amount-text.ts'
@@ -132,13 +133,11 @@ export function noteText({ note, tasks }: Pick<JobSummary, 'note' | 'tasks'>): s
   )
 }
 
-const controlCharacters =
-  /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g
-
 /** Makes terminal control characters and bidirectional marks visible and harmless. */
 export function plain(text: string): string {
-  return text.replace(
-    controlCharacters,
-    (mark) => `‹${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
+  return text.replace(controlCharacters, (mark) =>
+    '\t\n'.includes(mark)
+      ? mark
+      : `‹${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
   )
 }
