@@ -187,6 +187,7 @@ The data directory contains the following. Some entries exist only when they are
   clock                      the last confirmed time
   last-backup                a record of the most recent backup
   damage-check               the position and findings of the database check
+  start-failure              why the daemon did not start, for 'gridnode health'
   node.sock, admin.sock      the command line's sockets, for users and for administrators
   console.sock               the web console's socket
   relay/                     the socket through which sandboxed guests submit jobs
@@ -194,7 +195,7 @@ The data directory contains the following. Some entries exist only when they are
   join.pending               the state of an incomplete 'gridnode join'
   erasure-pending            marks an incomplete 'gridnode users erase'
   .unfinished/, .restoring/  temporary files while a site is being created or restored
-  replaced-TIME/             the data that 'gridnode admin restore' replaced
+  replaced-TIME/             the data that a restore or a rebuild replaced
 
 The configuration, the keys and the daemon's small state files have mode 0600. The mode of
 node.sock is set by api.socket_mode, and that of console.sock by console.socket_mode.

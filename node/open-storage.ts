@@ -83,9 +83,9 @@ export function openStorage(
     )
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
-    requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
     const named = get(tables, 'ledgerMembers', config.site.name)
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
+    requireNewestKeys(directory, named)
     const identity = selfOf(config, keys, tables)
     const time = opened.add(watchClock({ directory, tables, logger, onClockSetBack }), (one) =>
       one.stop(),

@@ -9,6 +9,7 @@ import type { SiteName } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
 import { configFileName, loadConfig, type Config } from './config/config.ts'
 import { CurrentConfig } from './config/current-config.ts'
+import { initDefaultsName } from './config/files/sources.ts'
 import { watchJobsDirectory } from './host/stage/job-data-place.ts'
 import { get } from './loop/tables.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
@@ -18,10 +19,11 @@ import { openStorage } from './open-storage.ts'
 import { requireSite } from './site/enrollment/existing-site.ts'
 import { recordMembership } from './site/enrollment/membership-file.ts'
 import { requireSafeFailover } from './site/isolation-advice.ts'
+import { copyAdvice, differsFromBackup } from './site/last-backup.ts'
 import { holdSiteAsDaemon } from './site/open-site.ts'
 import { clearStartFailure, recordStartFailure } from './site/start-failure.ts'
 import { upgradeConfig } from './site/upgrade.ts'
-import { messageOf } from './system/failure.ts'
+import { codeOf, messageOf, Problem } from './system/failure.ts'
 import { setGeneration } from './system/generation.ts'
 import { createLogger, stderrLogger, type Logger, type Sink } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
@@ -138,11 +140,27 @@ function configure(
 ): { readonly configText: string; readonly config: Config; readonly logger: Logger } {
   const reports: string[] = []
   upgradeConfig(directory, (message) => void reports.push(message))
-  const { config, text: configText } = loadConfig(join(directory, configFileName))
+  const { config, text: configText } = loadOrAdvise(directory)
   const { logSink: sink } = options
   const logger =
     options.logger ??
     (sink ? createLogger({ ...config.log, sink, readable: false }) : stderrLogger(config.log))
   for (const message of reports) logger.warn(message)
   return { configText, config, logger }
+}
+
+/** An error may be the result of damage as well as of an edit. */
+function loadOrAdvise(directory: string): ReturnType<typeof loadConfig> {
+  try {
+    return loadConfig(join(directory, configFileName))
+  } catch (error) {
+    const name = [configFileName, initDefaultsName].find((one) => differsFromBackup(directory, one))
+    if (name === undefined || codeOf(error) !== 'config') throw error
+    const advice = copyAdvice(directory, join(directory, name))
+    throw new Problem(
+      'config',
+      `${messageOf(error)}\nIf nobody has edited ${name}, ${advice}`,
+      error,
+    )
+  }
 }

@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
+import { crc32 } from 'node:zlib'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Context } from './command.ts'
 import { replaceThrough, uniqueSuffix } from './shared-files.ts'
@@ -44,7 +45,8 @@ export function openTable<Value>(
     },
     get(key) {
       try {
-        return deserialize(readFileSync(pathOf(key))) as Value
+        const bytes = readFileSync(pathOf(key))
+        return isIntact(bytes) ? (deserialize(bytes) as Value) : undefined
       } catch (error) {
         const { code = 'ENOENT' } = error as NodeJS.ErrnoException
         if (code === 'ENOENT' || code === 'ESTALE') return undefined
@@ -56,13 +58,24 @@ export function openTable<Value>(
       mkdirSync(parts, { recursive: true, mode: 0o700 })
       replaceThrough(
         { path: pathOf(key), part: join(parts, uniqueSuffix()), isSynced },
-        serialize(value),
+        withChecksum(serialize(value)),
       )
       // Listing the directory every time would slow down a stream of submissions.
       if (max < Infinity && key.endsWith('00')) prune(own, max)
     },
     remove: (key) => rmSync(pathOf(key), { force: true }),
   }
+}
+
+/** `deserialize` ignores what follows the value. */
+function withChecksum(bytes: Buffer): Buffer {
+  return Buffer.concat([bytes, Buffer.from(`\0crc${crc32(bytes).toString(16).padStart(8, '0')}`)])
+}
+
+/** The entries of earlier releases have no checksum. */
+function isIntact(bytes: Buffer): boolean {
+  const hasChecksum = bytes.subarray(-12, -8).toString() === '\0crc'
+  return !hasChecksum || withChecksum(bytes.subarray(0, -12)).equals(bytes)
 }
 
 /** Creates nothing for an account that has no such table. */

@@ -19,6 +19,7 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { checkedJson, parseChecked } from '../../node/system/checked-json.ts'
 import { codeOf } from '../../node/system/failure.ts'
 import type { TreeListing } from '../../protocol/api/batch.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -266,14 +267,13 @@ export function openRecords(terminal: Terminal): Records {
   }
   const read = <Kind = JobRecord>(path: string, retries = 3): Kind | undefined => {
     try {
-      return JSON.parse(readFileSync(path, 'utf8')) as Kind
-    } catch (error) {
       // A corrupt record must not prevent reading the others.
+      return parseChecked<Kind>(readFileSync(path, 'utf8'))
+    } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       // Another login node has replaced the file since it was opened.
       if (code === 'ESTALE' && retries > 0) return read<Kind>(path, retries - 1)
-      const isNone = error instanceof SyntaxError || code === 'ENOENT'
-      if (isNone) return undefined
+      if (code === 'ENOENT') return undefined
       throw error
     }
   }
@@ -320,7 +320,7 @@ export function openRecords(terminal: Terminal): Records {
       // [COMMIT-6] A job that runs in place needs no record for its results.
       const isSynced = record.inPlace !== 'always'
       if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)), isSynced)
-      write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record), isSynced)
+      write(join(whole ? completeDirectory : openDirectory, job), checkedJson(record), isSynced)
       if (!whole) return
       remove(job)
       // Listing the directory every time would make each job cost as much as all before it.
@@ -330,15 +330,15 @@ export function openRecords(terminal: Terminal): Records {
     // A file of their own, because another process may already be updating the record.
     addNumbers({ job, number, firstTaskNumber }) {
       if (number === undefined || !existsSync(join(openDirectory, job))) return
-      write(join(numberDirectory, job), JSON.stringify({ number, firstTaskNumber }))
+      write(join(numberDirectory, job), checkedJson({ number, firstTaskNumber }))
     },
     listing: (job) => readListing(join(sentDirectory, job)),
     remove,
     scheduleRescan(rescan, isPending) {
-      write(join(scanDirectory, rescan.job), JSON.stringify(rescan))
+      write(join(scanDirectory, rescan.job), checkedJson(rescan))
       // The login node may be gone by the time that other jobs have ended.
       const pending = rescan.afterJobs ? rescan : { ...rescan, loginNode: loginNodeId() }
-      if (isPending) write(join(rescanDirectory, rescan.job), JSON.stringify(pending))
+      if (isPending) write(join(rescanDirectory, rescan.job), checkedJson(pending))
     },
     rescanOf: (job) => read<PendingRescan>(join(scanDirectory, job)),
     pendingRescans: (node) =>
@@ -356,14 +356,14 @@ export function openRecords(terminal: Terminal): Records {
     markOverdue(job, added, epochMs) {
       const known = overdueOf(job)
       const tasks = [...new Set([...known.tasks, ...added])]
-      write(join(overdueDirectory, job), JSON.stringify({ epochMs, ...known, tasks }))
+      write(join(overdueDirectory, job), checkedJson({ epochMs, ...known, tasks }))
     },
     supersedeOverdue(root) {
       for (const job of readdirSync(overdueDirectory)) {
         const { tasks, superseded } = overdueOf(job)
         if (tasks.length === superseded.length || read(join(openDirectory, job))?.root !== root)
           continue
-        write(join(overdueDirectory, job), JSON.stringify({ tasks, superseded: tasks }))
+        write(join(overdueDirectory, job), checkedJson({ tasks, superseded: tasks }))
       }
     },
     overdue: (job) => (readdirSync(overdueDirectory).includes(job) ? overdueOf(job) : undefined),

@@ -12,9 +12,12 @@ import {
   rmSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { checkedJson, parseChecked } from '../../node/system/checked-json.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { dayMs } from '../../protocol/base/units.ts'
 import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { failure } from '../base/failure.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
@@ -63,7 +66,10 @@ export function openUndoLog(
     const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 })
     // Listing the directory every time would make each job cost as much as all before it.
     if (isNew && job.endsWith('00')) prune(dirname(directory), jobsMax)
-    replaceThrough({ path: file, part: `${file}.part` }, JSON.stringify([...all.values()]))
+    replaceThrough(
+      { path: file, part: `${file}.part` },
+      checkedJson(Object.fromEntries([...all.values()].entries())),
+    )
   }
   return {
     add(entries) {
@@ -147,7 +153,10 @@ export function undoDirectory(terminal: Terminal, job: string): string {
 
 function readEntries(file: string): Displaced[] {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as Displaced[]
+    const entries = parseChecked<Record<number, Displaced>>(readFileSync(file, 'utf8'))
+    if (entries) return Object.values(entries)
+    const advice = `to continue without it, run: rm ${shellWord(file)}`
+    throw failure('lost_record', `the list of the files that a task replaced is damaged; ${advice}`)
   } catch (error) {
     if (isMissingFile(error)) return []
     throw error

@@ -3,6 +3,7 @@
 
 import { mkdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { checkedJson, parseChecked } from '../../node/system/checked-json.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Ranges } from '../../protocol/base/ranges.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
@@ -65,7 +66,7 @@ export function recordSubmission(
   try {
     const directory = stateDirectory(terminal, 'submissions')
     mkdirSync(directory, { recursive: true, mode: 0o700 })
-    writeFileSync(join(directory, job), JSON.stringify(record), { mode: 0o600 })
+    writeFileSync(join(directory, job), checkedJson(record), { mode: 0o600 })
     // Listing the directory every time would slow down a stream of submissions.
     if (job.endsWith('00')) prune(directory, recordsMax)
   } catch {
@@ -77,7 +78,7 @@ export function recordSubmission(
 export function submissionRecord(terminal: Terminal, job: string): SubmissionRecord | undefined {
   try {
     const path = join(stateDirectory(terminal, 'submissions'), job)
-    return JSON.parse(readFileSync(path, 'utf8')) as SubmissionRecord
+    return parseChecked<SubmissionRecord>(readFileSync(path, 'utf8'))
   } catch {
     return undefined
   }

@@ -44,5 +44,5 @@ async function preventStarts(file: string): Promise<void> {
   const stored = JSON.parse(text) as StoredTranche
   const { files } = stored.submission.inputTree ?? {}
   const submission = { ...stored.submission, command: ['false'], inputTree: files && { files } }
-  replaceFile(file, JSON.stringify({ ...stored, submission }), 0o600)
+  replaceFile(file, JSON.stringify({ ...stored, submission, checksum: undefined }), 0o600)
 }

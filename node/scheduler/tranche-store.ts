@@ -4,9 +4,8 @@
 
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { crc32 } from 'node:zlib'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { isRecord, parseJson } from '../system/decoding.ts'
+import { checkedJson, parseChecked } from '../system/checked-json.ts'
 import { Problem } from '../system/failure.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
@@ -45,7 +44,7 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
     },
     save(tranche) {
       const path = pathOf(tranche.submission.tag)
-      const text = JSON.stringify({ ...tranche, checksum: crc32(JSON.stringify(tranche)) })
+      const text = checkedJson(tranche)
       writeSynced(temporaryName(path), Buffer.from(text), { flag: 'w', mode: 0o600 })
       renameSync(temporaryName(path), path)
       syncDirectory(directory)
@@ -56,12 +55,10 @@ export function trancheStore<Note>(directory: string): TrancheStore<Note> {
   }
 }
 
-/** The files of earlier releases have no checksum. @throws Problem */
+/** @throws Problem */
 function readTranche<Note>(path: string): StoredTranche<Note> {
-  const parsed = parseJson(readFileSync(path, 'utf8'))
-  const { checksum, ...tranche } = isRecord(parsed) ? parsed : {}
-  const isIntact = checksum === undefined || checksum === crc32(JSON.stringify(tranche))
-  if (isIntact && 'submission' in tranche) return tranche as unknown as StoredTranche<Note>
+  const tranche = parseChecked<StoredTranche<Note>>(readFileSync(path, 'utf8'))
+  if (tranche) return tranche
   throw new Problem(
     'system',
     `${path} is damaged; check the disk, and delete the file: rm ${shellWord(path)}. Its tasks ` +

@@ -8,6 +8,7 @@
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
+import { parseNote, verifyNote } from '../../protocol/base/note.ts'
 import { erasOf } from '../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
@@ -107,8 +108,8 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
 }
 
 /**
- * Reads the keys that the ledger currently lists, from whichever ring has them, and checks the root
- * key if it is here.
+ * Reads the keys that the ledger currently lists, from whichever ring has them, and checks the notes
+ * of the rings, and the root key if it is here.
  *
  * @throws Problem `key` if one is missing or damaged
  */
@@ -146,7 +147,23 @@ export function readNamedKeys(
         'not need it, and check your other copy',
     )
   }
+  for (const { note, directory: ring } of rings) {
+    const [key, path] = ['statement.key', noteName].map((name) => join(ring, name)) as [
+      string,
+      string,
+    ]
+    // Without its note, the ring would be taken for unused, and a rotation would keep its keys.
+    const isLost = note === undefined && isReadable(key) && isKey(key, member.keys.statement)
+    if (isLost || (note !== undefined && !isSignedBy(note, member.root)))
+      throw new Problem('key', `${path} is damaged or missing; ${copyAdvice(directory, path)}`)
+  }
   return eachKey(runningKeyUses, find)
+}
+
+function isSignedBy(text: string, publicKey: string): boolean {
+  const note = parseNote(text, { bytesMax: text.length * 4 })
+  const name = note.ok && note.value.signatures[0]?.name
+  return !!name && verifyNote(note.value, { name, publicKey: fromHex(publicKey)! })
 }
 
 function isReadable(path: string): boolean {

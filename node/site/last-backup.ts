@@ -34,3 +34,15 @@ export function copyAdvice(directory: string, path: string): string {
   const [from, to] = [join(backup, relative(directory, path)), path].map(shellWord)
   return `copy it from a backup: cp ${from} ${to}`
 }
+
+/** Returns whether the latest backup has a file that is missing or different here. */
+export function differsFromBackup(directory: string, name: string): boolean {
+  const [ours, saved] = [directory, readLastBackup(directory)?.target].map((place) => {
+    try {
+      return place && readFileSync(join(place, name), 'latin1')
+    } catch {
+      return undefined
+    }
+  })
+  return saved !== undefined && saved !== ours
+}

@@ -2,8 +2,8 @@
 // process may compact it meanwhile, so a copy counts only if the manifest was the same before and
 // after it, and no file disappeared. The source is never modified.
 //
-// Tables never change once written, so most are shared as hard links, and the time and space that a
-// copy takes hardly depend on the size of the database.
+// Tables never change once written, so most are shared as hard links, and the time and space that the
+// copy itself takes hardly depend on the size of the database.
 
 import { codeOf } from '../system/failure.ts'
 import { StoreError, storeError } from './store-error.ts'

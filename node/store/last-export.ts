@@ -3,6 +3,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { replaceFile } from '../system/files.ts'
 import { StoreError } from './store-error.ts'
 
@@ -15,7 +16,7 @@ export function readLastExport(directory: string): number {
   if (/^\d{1,16}\n$/.test(text)) return Number(text)
   throw new StoreError(
     'CORRUPT',
-    `${path} is damaged; check that the clock is correct, and delete the file`,
+    `${path} is damaged; check that the clock is correct, and delete the file: rm ${shellWord(path)}`,
   )
 }
 

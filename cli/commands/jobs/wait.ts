@@ -3,13 +3,14 @@
 import { existsSync } from 'node:fs'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import type { Command, Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { stateDirectory } from '../../base/state-directory.ts'
+import { exitCodes, messageOf, usageFailure } from '../../base/failure.ts'
+import { hasOpenJobs, stateDirectory } from '../../base/state-directory.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
 import { expectsCopyBack, requireRecord, warnOfMissingRecords } from '../../results/lost-records.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
+import { resumeAgent } from '../../results/start-agent.ts'
 import { watchJob } from './watch.ts'
 
 export const wait: Command = {
@@ -51,6 +52,8 @@ async function runWait(context: Context): Promise<number> {
   const timeout = timeoutOf(args.value('timeout'))
   const homes: JobHome[] = []
   for (const word of args.words) homes.push(await wholeJob(context, word))
+  // A task ends only after its copy-back, so an agent that has died would make this wait forever.
+  using _ = setInterval(() => void reviveAgent(context), agentCheckMs).unref()
   let result: number = exitCodes.done
   for (const home of homes) {
     const { job, label, site, detail } = home
@@ -81,6 +84,15 @@ async function runWait(context: Context): Promise<number> {
     result ||= code || copyCode
   }
   return result
+}
+
+const agentCheckMs = 5_000
+
+async function reviveAgent(context: Context): Promise<void> {
+  if (!hasOpenJobs(context.terminal)) return
+  await resumeAgent(context, { printsExpired: false }).catch((error: unknown) =>
+    context.terminal.err.write(`gridnode: cannot start your agent: ${messageOf(error)}\n`),
+  )
 }
 
 /** Creates nothing for an account without batch jobs. */

@@ -195,7 +195,7 @@ export async function collectTask(
       }),
       ...(upload && { upload }),
       ...(how && { how }),
-      ...(!isCheckpoint && spoiledRun(parts, work, { task, record: collected.record })),
+      ...(!isCheckpoint && (await spoiledRun(parts, work, { task, record: collected.record }))),
     })
   } catch (error) {
     if (signal.aborted) return

@@ -12,29 +12,32 @@ import type { HostParts, Work } from '../tranche-work.ts'
 /** A task with more memory keeps further cores from being used. */
 const gibPerCore = 4
 
-export function spoiledRun(
-  { loop, waivers }: HostParts,
+export async function spoiledRun(
+  { loop, site, waivers, jobsSpace }: HostParts,
   { tranche, document }: Work,
   { task, record }: { readonly task: number; readonly record: Buffer | undefined },
-): Pick<EventOf<'taskCollected'>, 'spoiled' | 'peer'> {
+): Promise<Pick<EventOf<'taskCollected'>, 'spoiled' | 'peer'>> {
   const run = get(loop.tables, 'hostTasks', taskKey(tranche.id, task))
-  if (!record || !run) return {}
+  if (!run) return {}
+  const waive = (): boolean =>
+    !!waivers?.grant(
+      { home: tranche.home, user: document.user },
+      Math.max(run.core_s, run.gib_s / gibPerCore),
+    )
+  if (!record) {
+    // Without a record, only the state of the disk can explain a failure.
+    const hasFailed = run.how === 'exited' && run.exit_code !== 0 && tranche.home !== site
+    const lacksSpace = hasFailed && (await jobsSpace.check()).fault !== undefined
+    return lacksSpace ? { spoiled: { by: 'space', isFree: waive() } } : {}
+  }
   const { waits, stops } = checkOf(document)!
   // [MISS-10] An agent also knows the time that it has added to the limit.
   const isTimedOut = run.how === 'walltime' && !waits
   const by = spoilerOf(record, isTimedOut ? run.ended_ms - run.started_ms : Infinity)
   const peer = peerIn(record, by === 'network' ? 'blocked' : 'connected')
   if (!by) return peer
-  const owner = { home: tranche.home, user: document.user }
   // A miss is charged.
-  const mayBeFree = !!stops && by !== 'file'
-  return {
-    ...peer,
-    spoiled: {
-      by,
-      isFree: mayBeFree && !!waivers?.grant(owner, Math.max(run.core_s, run.gib_s / gibPerCore)),
-    },
-  }
+  return { ...peer, spoiled: { by, isFree: !!stops && by !== 'file' && waive() } }
 }
 
 function peerIn(record: Buffer, kind: 'blocked' | 'connected'): { readonly peer?: string } {

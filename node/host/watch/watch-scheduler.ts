@@ -29,6 +29,7 @@ import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import type { PlatformWatch } from '../platform/watch-platform.ts'
 import { expectedStarts, type ExpectedStarts } from './expected-starts.ts'
+import { queryWithForgotten } from './forgotten-tasks.ts'
 
 /** The walltime limit of a queue that has none. */
 const unlimitedSeconds = Number.MAX_SAFE_INTEGER
@@ -200,6 +201,7 @@ function observedState(status: TaskStatus): string {
 export function watchScheduler(options: WatchOptions): Watch {
   const { driver, loop, logger } = options
   const stopping = new AbortController()
+  const query = queryWithForgotten(driver, loop.tables)
   const seen = new Map<string, string>()
   let starts: ExpectedStarts = new Map()
   let polling: Promise<void> | undefined
@@ -239,7 +241,7 @@ export function watchScheduler(options: WatchOptions): Watch {
   const pollOnce = async (): Promise<void> => {
     const signal = AbortSignal.any([stopping.signal, clock.deadline(timeoutMs)])
     try {
-      const tasks = await driver.query(signal)
+      const tasks = await query(signal)
       const { changed, isActive } = changesIn(tasks)
       options.onTasks?.(tasks)
       // A node may still count the cores of a job that has just finished, so capacity is read

@@ -63,7 +63,7 @@ export function missingToken(): Problem {
   return new Problem(
     'config',
     `${leaderDirectory}/ has no token. Stop all daemons of this site, and see ` +
-      '"Restore a backup" in docs/admin/recovery.md',
+      '"Recovery" in docs/admin/recovery.md',
   )
 }
 

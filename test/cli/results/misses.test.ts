@@ -171,6 +171,12 @@ t('[HOST-1] a link or rename between mounts counts unless the task has copied th
     assert.equal(misses(lines), '', lines)
 })
 
+t('a file whose name is not UTF-8 must be renamed', (ctx) => {
+  const { home, notes } = scene(ctx)
+  writeFileSync(Buffer.from(`${home}/empty/caf\xe9`, 'latin1'), '')
+  assert.match(notes('listed ~/empty').join(), /its name is not valid UTF-8, so rename it$/)
+})
+
 t('[SUPPLY-9] a file that came too late is not blamed on the host', (ctx) => {
   assert.equal(scene(ctx).notes('faulted /110~/job/in'), ['waited too long for ~/job/in'])
 })

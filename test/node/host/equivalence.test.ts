@@ -2,10 +2,11 @@
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, copyFileSync, realpathSync } from 'node:fs'
-import { spoilerOf } from '../../../node/host/collect/spoiled-run.ts'
+import { spoiledRun, spoilerOf } from '../../../node/host/collect/spoiled-run.ts'
 import { ownerFiles } from '../../../node/host/environment/account-files.ts'
 import { openWaivers } from '../../../node/host/lookups/waivers.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { compiled, named, run, start, withMounts } from './recorded-task.ts'
 
@@ -206,6 +207,24 @@ t('[HOST-6] the record tells the host what has spoiled a run', () => {
   )
   assert.equal(of('withheld /job/diary\n'), 'file')
   assert.equal([of('cost /2999\n', 60_000), of('cost /3000\n', 60_000)], [undefined, 'recorder'])
+})
+
+t('[HOST-3] a guest without a record that fails on a full disk has a spoiled run', async () => {
+  const of = (exit_code: number, fault?: string) => {
+    const run = { how: 'exited', exit_code, core_s: 1, gib_s: 1 }
+    const parts = {
+      loop: { tables: new Map([['hostTasks', new Map([[taskKey('t' as never, 0), run]])]]) },
+      waivers: { grant: () => true },
+      jobsSpace: { check: async () => ({ fault }) },
+    }
+    const work = { tranche: { id: 't', home: 'a.example' }, document: {} }
+    return spoiledRun(parts as never, work as never, { task: 0, record: undefined })
+  }
+  assert.equal(await Promise.all([of(1, 'full'), of(0, 'full'), of(1)]), [
+    { spoiled: { by: 'space', isFree: true } },
+    {},
+    {},
+  ])
 })
 
 t('[HOST-7] free runs are limited for each user and each home, for a day', () => {

@@ -65,7 +65,7 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
   const watch = watchScheduler({
     ...polling,
     driver,
-    loop: { push() {} } as unknown as Loop,
+    loop: { push() {}, tables: new Map() } as unknown as Loop,
     logger: { info() {}, warn() {} } as unknown as Logger,
     space: async () => ({ spoolBytesFree: 0 }),
   })

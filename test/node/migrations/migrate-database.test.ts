@@ -79,9 +79,12 @@ t('a crash at any commit leaves the same records, and only one backup', async (c
       },
     }
     const opened = await openDatabase(path, {})
-    const commit: Store['commit'] = (writes) =>
-      left-- > 0 ? opened.store.commit(writes) : Promise.reject(new Error('killed'))
-    await migrateDatabase({ ...opened, store: { ...opened.store, commit } }, options).then(
+    const rewrite = async (): Promise<Store> => {
+      const store = await opened.rewrite!()
+      const killed = () => Promise.reject(new Error('killed'))
+      return { ...store, commit: (writes) => (left-- > 0 ? store.commit(writes) : killed()) }
+    }
+    await migrateDatabase({ ...opened, rewrite }, options).then(
       ({ store }) => ((isComplete = true), store.close()),
       (error: Error) => assert.equal(error.message, 'killed'),
     )

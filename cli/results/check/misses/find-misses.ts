@@ -313,6 +313,9 @@ function eventText({ kind, path }: Miss, shown: (path: string) => string): strin
 function adviceFor(miss: Miss, { record, rules }: SentJob): string {
   const { path, named, isWritten } = miss
   if (isIgnored(path, { rules })) return '; .gridnodeignore excludes it'
+  // The decoded form of such a name names no file.
+  if (path.includes('\ufffd') && !statusOf(path))
+    return '; its name is not valid UTF-8, so rename it'
   if (isUnder(path, record.snapshot?.software?.trees ?? []))
     return '; if a module provides it, load that in the job script'
   const privacy = rules.privacyOf(path)

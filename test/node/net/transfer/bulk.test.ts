@@ -391,7 +391,7 @@ t('a new connection accepts the most streams that a peer may open', async (ctx) 
   const { streamMuxers } = stackOf(netBounds)
   const [outbound, inbound] = multiaddrConnectionPair()
   const [ours, theirs] = [outbound, inbound].map((one) => streamMuxers[0]!().createStreamMuxer(one))
-  ctx.after(() => Promise.all([ours!.close(), theirs!.close()]))
+  ctx.after(() => [ours!, theirs!].forEach((one) => one.abort(new Error('the test is over'))))
   const count =
     netBounds.fetchStreamsPerPeer +
     netBounds.requestStreamsPerPeer +

@@ -223,16 +223,17 @@ t('of two offers that cross, both sites accept the same one', () => {
 
 t('an upgrade finds the payments of both sites, and reports name a repeated one', async (ctx) => {
   const { world, home, host, send } = charged()
+  const resend = (site: Site) => (restart(world, site), meet(world, home, host))
   for (let round = 0; round < 2; round++) {
     const offer = { kind: 'settle', to: host.name, side: 'offer', payer: 'author' } as const
     const { sid } = within(world, home, (turn) =>
       must(issue(turn, { ...offer, amount: credits(2_000), reference: 'wire 99' })),
     )
-    carry(world)
+    resend(home)
     within(world, host, (turn) =>
       must(issue(turn, { kind: 'settle', to: home.name, side: 'agree', settle: sid })),
     )
-    carry(world)
+    resend(host)
   }
   assert.match(send(host, payment(home, 'them')), /^already recorded/)
   const notes = notesOf(host)
