@@ -205,6 +205,8 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/version.ts',
     'node/system/bounded-map.ts',
+    'node/system/checked-json.ts',
+    'node/system/write-all.ts',
     'node/system/local-zone.ts',
     'node/system/real-program.ts',
     'node/system/program-file.ts',

@@ -22,6 +22,7 @@ import {
   type KeyPair,
 } from '../../protocol/base/crypto.ts'
 import type { Signer } from '../../protocol/base/note.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { domainLogin, userSignerName } from '../../protocol/rules/jobs/users/login-name.ts'
 import { CommandFailure, failure, usageFailure } from './failure.ts'
@@ -130,7 +131,7 @@ function readSeed(path: string): Uint8Array | undefined {
   throw failure(
     'key_malformed',
     `user key ${path} is corrupt: expected 64 hexadecimal digits. Restore it from a backup, or ` +
-      'remove it to generate a new key.',
+      `remove it to generate a new key: rm ${shellWord(path)}`,
   )
 }
 

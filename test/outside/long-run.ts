@@ -92,7 +92,10 @@ t('memory, descriptors and state level off, and the ledgers verify', async (ctx)
         jobs++
       }),
     ),
-    repeat(everyMs.batch, (turn) => submit(turn).then(() => void jobs++)),
+    repeat(everyMs.batch, async (turn) => {
+      await submit(turn)
+      jobs++
+    }),
     repeat(everyMs.backup, async () => {
       for (const { directory } of sites) {
         rmSync(`${directory}.backup`, { recursive: true, force: true })

@@ -21,7 +21,7 @@ import { checkNow } from '../../rules/ledger/entry.ts'
 import { exportTimeName, readExportTime, type ExportTime } from '../../rules/ledger/export-time.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import type { Settled } from '../history-types.ts'
-import { noPayments, settledBy } from '../settlements.ts'
+import { noPayments, settledBy, type Payments } from '../settlements.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
 import { creditedHold, creditNoteFindings } from './credit-notes.ts'
 import { openDecisions } from './governance.ts'
@@ -130,17 +130,7 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
         if (done++ >= start.index) found(...replay.take(entry.bytes, entry.read))
         const credited = creditedHold(site, entry.read)
         if (credited) holds.add(credited)
-        if ('reason' in entry.read || entry.read.statement.kind !== 'settle') continue
-        const { sid, statement } = entry.read
-        const said = {
-          index: done - 1,
-          sid,
-          at: statement.at,
-          kind: statement.kind,
-          by: statement.from,
-        }
-        const settled = settledBy(payments, statement, { said, isAtRest: false })
-        if (settled?.repeats !== undefined) repeatedPayments.push(settled)
+        repeatedPayments.push(...repeatedIn(payments, done - 1, entry.read))
       }
       await compareTiles({ end: false })
       options.onProgress?.(done)
@@ -167,6 +157,14 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
   } finally {
     spill?.close()
   }
+}
+
+function repeatedIn(payments: Payments, index: number, read: ReadEntry['read']): Settled[] {
+  if ('reason' in read || read.statement.kind !== 'settle') return []
+  const { sid, statement } = read
+  const said = { index, sid, at: statement.at, kind: statement.kind, by: statement.from }
+  const settled = settledBy(payments, statement, { said, isAtRest: false })
+  return settled?.repeats === undefined ? [] : [settled]
 }
 
 type ReadBundle =

@@ -14,7 +14,7 @@ const t = suite("damaged files of a user's state")
 
 const state = '.local/state/gridnode'
 const none = ['', '', '']
-/** The remedies for a flipped bit, an empty file and a missing one. */
+/** The remedies for a flipped bit, an empty file and a missing one, as regular expressions. */
 const cases: Record<string, readonly string[]> = {
   [`${state}/batch/open/*`]: ['fetch', 'fetch', 'fetch'],
   [`${state}/batch/sent/*`]: ['fetch', 'fetch', 'fetch'],
@@ -30,7 +30,7 @@ const cases: Record<string, readonly string[]> = {
   [`${state}/batch/agents/*`]: none,
   [`${state}/submissions/*`]: none,
   [`${state}/format-*`]: none,
-  '.config/gridnode/user.key': none,
+  '.config/gridnode/user.key': ['|rm', 'rm', ''],
 }
 
 /** Locks, which `cli/base` tests, and caches, whose entries are verified or versioned. */
@@ -85,9 +85,8 @@ t('the results of every job arrive, or a message says how to get them', async (c
   }
   await submit('-W')
   let earlier = await submit('-W')
-  const outcomes: Record<string, string[]> = {}
-  for (const pattern of Object.keys(cases)) {
-    for (const [name, harm] of Object.entries(harms)) {
+  for (const [pattern, expected] of Object.entries(cases)) {
+    for (const [at, [name, harm]] of Object.entries(harms).entries()) {
       const what = `${pattern}, ${name}`
       await endHelpers()
       // The files of a held job are listed again when it is released.
@@ -103,8 +102,9 @@ t('the results of every job arrive, or a message says how to get them', async (c
         await advised('wait', job),
         await advised('job', 'restore', '--list', earlier),
         await advised('why', job),
+        pattern.endsWith('.key') ? await advised('submit', '--hold', 'job.sh') : '',
       ]
-      outcomes[pattern] = [...(outcomes[pattern] ?? []), remedies.join('')]
+      assert.match(`${what}: ${remedies.join('')}`, new RegExp(`: (${expected[at]})$`))
       assert.equal(readFileSync(result, 'utf8'), `${count}\n`, what)
       earlier = await submit('-W')
       assert.equal(readFileSync(result, 'utf8'), `${count}\n`, what)
@@ -113,5 +113,4 @@ t('the results of every job arrive, or a message says how to get them', async (c
   }
   await settled({ sites: [main, peer] })
   await allVerify(folder, [main, peer])
-  assert.equal(outcomes, cases)
 })

@@ -594,12 +594,15 @@ t('[ADMIT-12] only a node that Slurm itself has taken out of service is resumed'
   assert.equal(await sh('sinfo -h -R -o %E'), 'repair')
 })
 
-t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx) => {
+function failingIn(ctx: Context, partition: string): string[] {
   const prolog = join(ctx.tmp(), 'prolog')
-  writeFileSync(prolog, '#!/bin/sh\n[ "$SLURM_JOB_PARTITION" != grid-proxy ]\n', { mode: 0o755 })
-  const { sh, submit, job, listed, request, runs, blocker, stop, start, log } = await openRig(ctx, [
-    `Prolog=${prolog}`,
-  ])
+  writeFileSync(prolog, `#!/bin/sh\n[ "$SLURM_JOB_PARTITION" != ${partition} ]\n`, { mode: 0o755 })
+  return [`Prolog=${prolog}`]
+}
+
+t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx) => {
+  const rig = await openRig(ctx, failingIn(ctx, 'grid-proxy'))
+  const { sh, submit, job, listed, request, runs, blocker, stop, start, log } = rig
   const id = await submit('-t 5 -p main,grid')
   await listed(id)
   assert.equal(await request(id, 'move'), '')
@@ -618,18 +621,13 @@ t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx)
 })
 
 t("[ADMIT-12] a release needs no record, and spares an administrator's hold", async (ctx) => {
-  const prolog = join(ctx.tmp(), 'prolog')
-  writeFileSync(prolog, '#!/bin/sh\n[ "$SLURM_JOB_PARTITION" != wide ]\n', { mode: 0o755 })
-  const { sh, submit, job, stop, start, log } = await openRig(ctx, [`Prolog=${prolog}`])
+  const { sh, submit, job, jobs, stop, start, log } = await openRig(ctx, failingIn(ctx, 'wide'))
   await stop()
   const fail = () => submit('-t 5 -p wide -D / --uid nobody --gid nogroup -H')
   const [moved, held, other] = [await fail(), await fail(), await fail()]
   await sh(`scontrol release ${moved},${held},${other}`)
-  for (const id of [moved, held, other])
-    await eventually(async () => (await job(id)).hasLaunchFailed)
-  await sh(
-    `scontrol update job ${moved},${held} Comment='gridnode: returned'; scontrol hold ${held}`,
-  )
+  await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 3)
+  await sh(`scontrol update job ${moved},${held} Comm='gridnode: returned'; scontrol hold ${held}`)
   start()
   await eventually(() => log.includes(`job ${moved}: released after a failed launch`))
   await eventually(() => log.some((line) => line.startsWith(`job ${held}: stays held`)))

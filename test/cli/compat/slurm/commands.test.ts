@@ -1,9 +1,14 @@
 // Tests the output of squeue, sacct, scontrol and sinfo, in the form that callers read.
 
 import { assert, suite } from '../../../harness.ts'
-import { call } from '../batch/rows.ts'
+import { call, rows } from '../batch/rows.ts'
 
 const t = suite('Slurm commands')
+
+t('a control character in a name is not printed', async (ctx) => {
+  const routes = { 'GET /v1/batch': { json: [{ ...rows[0]!, name: 'a\u009b\u202eb' }] } }
+  assert.equal((await call(ctx, 'slurm/squeue', ['-h', '-o', '%j'], routes)).out, 'a??b\n')
+})
 
 t('squeue prints the fields that Toil requests', async (ctx) => {
   const ran = await call(ctx, 'slurm/squeue', ['-h', '--format', '%i %t %M'])
