@@ -167,7 +167,7 @@ The data directory contains the following. Some entries exist only when they are
   db/                        the database: jobs, contracts, users and the ledger
   db.commits, ledger.mark    high-water marks that detect a rollback of db/
   ledger.exported            the time of the latest export; no new statement is dated earlier
-  db.opening/                the files of db/ while it is being opened; restored if that fails
+  db.opening/, db.new/       the files of db/ while it is being opened or upgraded
   db.N/, db.N.commits        with failover: the database of leader generation N, instead of db/
   leader/                    with failover: the leader token, whose name identifies the leader
   standby, forced-takeover   with failover: the standby's status; marks a leader that was silent

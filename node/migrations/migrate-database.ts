@@ -49,17 +49,20 @@ export async function migrateDatabase(
     await store.commit([...writes, setLayout(layout)])
     commits += 1
   }
+  const advance = (work: string): void => {
+    options.signal?.throwIfAborted()
+    options.onProgress?.(`migrating the database: ${work}`)
+  }
   try {
     const { from, steps } = remainingSteps(outdatedLayout, options.steps ?? databaseSteps)
     if (outdatedLayout === from) {
       await options.backUp?.()
-      options.onProgress?.('rewriting the files of the database')
-      store = (await opened.rewrite?.()) ?? store
+      const onPage = (): void => advance('rewriting the files')
+      store = (await opened.rewrite?.(onPage)) ?? store
     }
     for (const step of steps) {
       const commit = async (writes: readonly Write[]): Promise<void> => {
-        options.signal?.throwIfAborted()
-        options.onProgress?.(`migrating the database: ${step.name}`)
+        advance(step.name)
         if (writes.length > 0) await commitAs(`${from}, partly migrated (${step.name})`, writes)
       }
       await step.run(migrating(store, commit, options))

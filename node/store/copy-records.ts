@@ -19,8 +19,10 @@ export interface Copied {
 export async function copyVerified(database: Database, target: string): Promise<Copied> {
   const file = await firstDamage(fileScan(database.location))
   if (file) throw new DamageError(file)
-  const copied = await copyAll(database, target, (key) => {
-    throw new DamageError(damageAt(key))
+  const copied = await copyAll(database, target, {
+    onDamaged(key) {
+      throw new DamageError(damageAt(key))
+    },
   })
   // Only the commit mark and the Merkle tree show that no record is missing.
   await using copy = await openUnchecked(target)
@@ -37,7 +39,7 @@ export async function copyVerified(database: Database, target: string): Promise<
 export async function copyAll(
   database: Database,
   directory: string,
-  onDamaged?: (key: string) => void,
+  { onDamaged, onPage }: { onDamaged?: (key: string) => void; onPage?: () => void },
 ): Promise<Copied> {
   let [commits, records] = [0, 0]
   await using copy = await openUnchecked(directory, { createIfMissing: true, errorIfExists: true })
@@ -51,6 +53,7 @@ export async function copyAll(
     }
     records += batch.length
     await copy.batch(batch)
+    onPage?.()
   }
   // A synced write flushes only the current log, so the earlier ones are turned into tables first.
   await copy.compactRange(markKey(0), markKey(0))

@@ -82,7 +82,7 @@ export interface OpenedDatabase {
    * Replaces the files with a copy of their records, and `store` with the returned one. The files of
    * earlier releases may have versions of a key that the next compaction would reorder (database.ts).
    */
-  readonly rewrite?: () => Promise<Store>
+  readonly rewrite?: (onPage: () => void) => Promise<Store>
 }
 
 /**
@@ -123,7 +123,7 @@ export async function openDatabase(
       store,
       commits: found.mark.sequence,
       ...(layout !== currentLayout && { outdatedLayout: layout }),
-      rewrite: () => rewrite(source, store, options),
+      rewrite: (onPage) => rewrite(source, store, { ...options, onPage }),
     }
   } catch (cause) {
     const error = storeError(cause, `opening the database ${directory}`)
@@ -135,19 +135,25 @@ export async function openDatabase(
   }
 }
 
-async function rewrite(database: Database, store: Store, options: OpenOptions): Promise<Store> {
+async function rewrite(
+  database: Database,
+  store: Store,
+  { onPage, ...options }: OpenOptions & { readonly onPage: () => void },
+): Promise<Store> {
   const directory = database.location
   const built = `${directory}.new`
   const remove = (): Promise<void> => rm(built, { recursive: true, force: true })
   try {
     await remove()
-    await copyAll(database, built)
+    await copyAll(database, built, { onPage })
     await store.close()
     replaceFiles(directory, built)
   } catch (error) {
     await remove()
-    if (options.allowDamage && isCorrupt(storeError(error, ''))) return store
-    throw storeError(error, `rewriting the database ${directory}`)
+    if (error instanceof Error && error.name === 'AbortError') throw error
+    const failure = storeError(error, `rewriting the database ${directory}`)
+    if (options.allowDamage && isCorrupt(failure)) return store
+    throw failure
   }
   return openStore(directory, options)
 }

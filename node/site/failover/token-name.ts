@@ -81,8 +81,7 @@ export function databaseOf(generation: number): string {
 
 /** Returns the generation of a database or of a file that belongs to it, such as `db.7.commits`. */
 export function generationOf(name: string): number | undefined {
-  const match = /^db(?:\.([1-9][0-9]{0,14}))?(?:\.commits|\.opening(?:\.old|\.partial)?)?$/.exec(
-    name,
-  )
+  const match =
+    /^db(?:\.([1-9][0-9]{0,14}))?(?:\.commits|\.new|\.opening(?:\.old|\.partial)?)?$/.exec(name)
   return match ? Number(match[1] ?? 0) : undefined
 }

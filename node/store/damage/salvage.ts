@@ -3,16 +3,22 @@
 
 import { copyFile, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import type { ArchivedTable } from '../../../protocol/base/archive.ts'
 import { coldLedgerTables } from '../../../protocol/rules/ledger/tables.ts'
 import { copyAll, type Copied } from '../copy-records.ts'
 import { sharedTables } from '../database-copy.ts'
-import { openUnchecked, recreateManifest } from '../database.ts'
+import { openUnchecked, recreateManifest, type Database } from '../database.ts'
 import { boundsOf, namespaceOf, storedKey, storedTables } from '../keyspace.ts'
 import { damageAt, isSealed, openRecord } from '../sealed-record.ts'
 import { StoreError, storeError } from '../store-error.ts'
 import type { RecordReader } from './damage.ts'
-import { checkTable, isProvable, tableFiles, type DamagedBlock } from './table-check.ts'
-import { isManifestIntact } from './table-format.ts'
+import {
+  checkTable,
+  findManifest,
+  isProvable,
+  tableFiles,
+  type DamagedBlock,
+} from './table-check.ts'
 
 interface Paths {
   readonly source: string
@@ -49,9 +55,11 @@ export async function openReadOnly(
 /** Copies all intact records to the new database `target`. */
 export async function salvage(paths: Paths, target: string): Promise<Salvaged> {
   await linkFiles(paths)
+  const hasManifest = await applyManifest(paths)
   const damaged = await blankMalformed(paths)
-  if (!(await hasManifest(paths.scratch))) await recreateManifest(paths.scratch)
+  if (!hasManifest) await recreateManifest(paths.scratch)
   await using database = await openUnchecked(paths.scratch)
+  if (!hasManifest) await requireArchive(database)
   const listing = database.listFiles()
   const affected = new Set<string>()
   for (const [name, blocks] of damaged) {
@@ -65,19 +73,37 @@ export async function salvage(paths: Paths, target: string): Promise<Salvaged> {
       }
     }
   }
-  const copied = await copyAll(database, target, (key) => affected.add(damageAt(key).table))
+  const copied = await copyAll(database, target, {
+    onDamaged: (key) => affected.add(damageAt(key).table),
+  })
   return {
     ...copied,
     incomplete: [...affected].filter((table) => table !== '' && !isProvable(table)),
   }
 }
 
-/** An intact manifest is used, because only it shows that a table file is missing. */
-async function hasManifest(directory: string): Promise<boolean> {
-  const names = await readdir(directory)
-  const current = names.includes('CURRENT') && (await readFile(join(directory, 'CURRENT'), 'utf8'))
-  const name = names.find((one) => `${one}\n` === current)
-  return name !== undefined && isManifestIntact(await readFile(join(directory, name)))
+/** Keeps only the tables that an intact manifest lists. Returns false if there is none. */
+async function applyManifest({ scratch }: Paths): Promise<boolean> {
+  const manifest = await findManifest(scratch)
+  if (!manifest) return false
+  await writeFile(join(scratch, 'CURRENT'), `${manifest.name}\n`)
+  for (const name of await tableFiles(scratch))
+    if (!manifest.tables.has(parseInt(name, 10))) await rm(join(scratch, name))
+  return true
+}
+
+/**
+ * A recreated manifest lists every table that is present, so a lost or an obsolete one would change
+ * the records. The commit mark and the Merkle tree cover the other tables that matter.
+ */
+async function requireArchive(database: Database): Promise<void> {
+  let difference = 0
+  for (const table of ['archive', 'archivedTables']) {
+    const { first, end } = boundsOf(namespaceOf(table))
+    for await (const [key, value] of await database.iterate({ gte: first, lt: end }))
+      difference += table === 'archive' ? 1 : -(openRecord(key, value) as ArchivedTable).records
+  }
+  if (difference !== 0) throw new StoreError('CORRUPT', 'the archive differs from its count')
 }
 
 /** The index of a file does not bound its first and last block, but LevelDB's list of files does. */

@@ -6,7 +6,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { coldLedgerTables } from '../../../protocol/rules/ledger/tables.ts'
-import { codeOf } from '../../system/failure.ts'
+import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import { isHot } from '../keyspace.ts'
 import { damageAt, isSealed } from '../sealed-record.ts'
 import { StoreError } from '../store-error.ts'
@@ -14,6 +14,7 @@ import { databaseFiles, rebuildAdvice, type Scan } from './damage.ts'
 import {
   blockEntries,
   isBlockIntact,
+  listedTables,
   readFooter,
   readHandle,
   trailerBytes,
@@ -57,15 +58,33 @@ export function fileScan(directory: string): Scan {
 
 /** LevelDB may compact any file as soon as it is open. @throws StoreError CORRUPT */
 export async function requireWellFormed(directory: string): Promise<void> {
+  const manifest = await findManifest(directory)
   for (const name of await tableFiles(directory)) {
+    // A crash may leave an incomplete file, which LevelDB deletes unread.
+    if (manifest?.tables.has(parseInt(name, 10)) === false) continue
     const path = join(directory, name)
     // Another process may have the database open, which opening it then reports.
-    const file = await readFile(path).catch((error: unknown) => {
-      if (codeOf(error) !== 'ENOENT') throw error
-    })
+    const file = await readFile(path).catch(ignoreAbsent)
     const { blocks = [], part } = file ? checkTable(file) : {}
     if (part === 'index' || blocks.some(({ isWellFormed }) => !isWellFormed))
       throw new StoreError('CORRUPT', `the database file ${path} is damaged; ${rebuildAdvice}`)
+  }
+}
+
+/** Returns the manifest that CURRENT names, or else the newest. Returns undefined if it is damaged. */
+export async function findManifest(
+  directory: string,
+): Promise<{ readonly name: string; readonly tables: ReadonlySet<number> } | undefined> {
+  const read = (name: string) => readFile(join(directory, name)).catch(ignoreAbsent)
+  const names = (await readdir(directory)).filter((name) => /^MANIFEST-\d+$/.test(name))
+  const current = String(await read('CURRENT')).trimEnd()
+  const name = names.includes(current) ? current : names.toSorted(compareBytes).at(-1)
+  const file = name && (await read(name))
+  try {
+    return file ? { name, tables: listedTables(file) } : undefined
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+    return undefined
   }
 }
 

@@ -66,17 +66,37 @@ export function isBlockIntact(file: Buffer, { offset, size }: BlockHandle): bool
 }
 
 /** A manifest consists of records with a checksum, a length and a type, in blocks of 32 KiB. */
-export function isManifestIntact(file: Buffer): boolean {
+function manifestEdits(file: Buffer): Buffer {
   const [headerBytes, blockBytes] = [7, 2 ** 15]
-  let at = 0
-  while (at + headerBytes <= file.length) {
+  const parts: Buffer[] = []
+  for (let at = 0; at < file.length || parts.length === 0;) {
     const end = at + headerBytes + file.readUInt16LE(at + 4)
-    if (end > file.length || maskedCrc(file, at + 6, end) !== file.readUInt32LE(at)) return false
-    if (end === file.length) return true
+    expect(end <= file.length && maskedCrc(file, at + 6, end) === file.readUInt32LE(at))
+    parts.push(file.subarray(at + headerBytes, end))
     const left = -end & (blockBytes - 1)
     at = left < headerBytes ? end + left : end
   }
-  return false
+  return Buffer.concat(parts)
+}
+
+/** By the tag of an edit: its fields, which are numbers or strings. */
+const editFields = ['', 's', 'n', 'n', 'n', 'ns', 'nn', 'nnnss', '', 'n']
+const [tableDeleted, tableAdded] = [6, 7]
+
+/** Returns the numbers of the table files that a manifest lists. */
+export function listedTables(manifest: Buffer): Set<number> {
+  const edits = manifestEdits(manifest)
+  const [input, tables] = [readerOf(edits), new Set<number>()]
+  while (input.position() < edits.length) {
+    const tag = input.varint()
+    expect(!!editFields[tag])
+    const [, table] = Array.from(editFields[tag]!, (kind) =>
+      kind === 'n' ? input.varint() : input.take(input.varint()).length,
+    )
+    if (tag === tableAdded) tables.add(table!)
+    if (tag === tableDeleted) tables.delete(table!)
+  }
+  return tables
 }
 
 /** Yields the entries of a data or index block. Its restart points are checked at the end. */
@@ -144,7 +164,7 @@ function readerOf(bytes: Buffer) {
     },
     varint(): number {
       for (let value = 0, shift = 0; ; shift += 7) {
-        expect(shift < 35)
+        expect(shift < 56)
         const byte = bytes.readUInt8(at++)
         value += (byte & 127) * 2 ** shift
         if (byte < 128) return value

@@ -62,7 +62,7 @@ export const withoutCase: Record<string, string> = {
   'spool/**': "it is a task's own data",
   'replaced-*/**': unread,
   'start-failure': unread,
-  '{db.opening,.unfinished,.restoring,join.pending,erasure-pending,people}': transient,
+  '{db.opening,db.new,.unfinished,.restoring,join.pending,erasure-pending,people}': transient,
   '{node.sock,admin.sock,console.sock,relay}': 'it is a socket',
   '{db.[0-9]*,leader,standby,forced-takeover}': 'e2e/failover and its model cover it',
   '{slurm,gridnode.d}': 'the code for embedded/ and gridnode.toml reads it',

@@ -80,7 +80,7 @@ t('a crash at any commit leaves the same records, and only one backup', async (c
     }
     const opened = await openDatabase(path, {})
     const rewrite = async (): Promise<Store> => {
-      const store = await opened.rewrite!()
+      const store = await opened.rewrite!(() => {})
       const killed = () => Promise.reject(new Error('killed'))
       return { ...store, commit: (writes) => (left-- > 0 ? store.commit(writes) : killed()) }
     }

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { DamageWatch } from '../../../node/site/damage/damage-watch.ts'
 import { rebuild } from '../../../node/site/damage/rebuild.ts'
 import { init } from '../../../node/site/enroll.ts'
+import { tableFiles } from '../../../node/store/damage/table-check.ts'
 import { openUnchecked } from '../../../node/store/database.ts'
 import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
 import { openStore } from '../../../node/store/level.ts'
@@ -106,6 +107,35 @@ t('CURRENT and the manifest are derived from the other files', async (ctx) => {
       assert.equal((await outboxOf(database)).length, 400)
     }
   }
+})
+
+t('a table that the manifest does not list neither blocks a start nor returns', async (ctx) => {
+  const { directory, database } = await damaged(ctx, 'archive', () => {})
+  const store = await openStore(database)
+  const [name] = await tableFiles(database).then((names) => names.slice(-1))
+  const old = readFileSync(join(database, name!))
+  await store.commit([{ table: 'archive', key: '300', value: undefined }])
+  await store.close()
+  {
+    await using raw = await openUnchecked(database)
+    await raw.compactRange('', '~')
+  }
+  const leave = (bytes: Uint8Array) => writeFileSync(join(database, '000099.ldb'), bytes)
+  leave(Buffer.from(old).fill(0, 0, old.length - 48))
+  await (await openStore(database)).close()
+  leave(old)
+  writeFileSync(join(database, 'CURRENT'), '')
+  rmSync((await rebuild(directory, { discard: false })).replaced, { recursive: true })
+  const rebuilt = await openStore(database)
+  assert.equal(await rebuilt.get('archive', '300').finally(() => rebuilt.close()), undefined)
+  // Without a manifest, only the count of the archive is left, which these records lack.
+  rmSync(
+    join(
+      database,
+      readdirSync(database).find((one) => one.startsWith('MANIFEST'))!,
+    ),
+  )
+  await assert.rejects(rebuild(directory, { discard: false }), /Restore a backup/)
 })
 
 t('a rebuild refuses a database that has lost its last commit', async (ctx) => {
