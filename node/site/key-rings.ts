@@ -108,8 +108,8 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
 }
 
 /**
- * Reads the keys that the ledger currently lists, from whichever ring has them, and checks the notes
- * of the rings, and the root key if it is here.
+ * Reads the keys that the ledger currently lists, from whichever ring has them, and checks the note
+ * of the newest ring, and the root key if it is here.
  *
  * @throws Problem `key` if one is missing or damaged
  */
@@ -118,21 +118,16 @@ export function readNamedKeys(
   member: Pick<MemberKeys, 'keys' | 'root'>,
 ): Keys<(typeof runningKeyUses)[number]> {
   const rings = readRings(directory).toReversed()
-  const isKey = (path: string, publicKey: string): boolean => {
-    const seed = fromHex(readFileSync(path, 'latin1').replace(/\r?\n$/, ''))
-    return seed?.length === 32 && toHex(keyPairFromSeed(seed).publicKey) === publicKey
-  }
   const find = (use: (typeof runningKeyUses)[number]): KeyPair => {
     const paths = rings.map((ring) => join(ring.directory, `${use}.key`))
     const own = keyPath(directory, use)
-    const path = [...paths, own].find((one) => isReadable(one) && isKey(one, member.keys[use]))
+    const path = [...paths, own].find((one) => isKey(one, member.keys[use]))
     if (path !== undefined) return readKey(path)
     const newest = rings.find((ring) => ring.note && (use !== 'log' || ring.turn === 0))
     const expected = use === 'network' || !newest ? own : join(newest.directory, `${use}.key`)
     // This names the cause if the file cannot be read.
     if (existsSync(expected) && !isReadable(expected)) readKey(expected)
-    const otherwise =
-      use === 'network' ? '' : '. If no backup has it, run gridnode billing ledger recover'
+    const otherwise = use === 'network' ? '' : orRecover
     throw new Problem(
       'key',
       `${expected} is ${existsSync(expected) ? 'not the key that the ledger lists' : 'missing'}; ` +
@@ -147,17 +142,39 @@ export function readNamedKeys(
         'not need it, and check your other copy',
     )
   }
-  for (const { note, directory: ring } of rings) {
-    const [key, path] = ['statement.key', noteName].map((name) => join(ring, name)) as [
-      string,
-      string,
-    ]
-    // Without its note, the ring would be taken for unused, and a rotation would keep its keys.
-    const isLost = note === undefined && isReadable(key) && isKey(key, member.keys.statement)
-    if (isLost || (note !== undefined && !isSignedBy(note, member.root)))
-      throw new Problem('key', `${path} is damaged or missing; ${copyAdvice(directory, path)}`)
+  // Without its note, the ring in use would be taken for unused, and a rotation would keep its keys.
+  const newest = rings.find(
+    (ring) => ring.note !== undefined || hasKey(ring, member.keys.statement),
+  )
+  if (newest && !isSignedBy(newest.note ?? '', member.root)) {
+    const path = join(newest.directory, noteName)
+    throw new Problem(
+      'key',
+      `${path} is damaged or missing; ${copyAdvice(directory, path)}${orRecover}`,
+    )
   }
   return eachKey(runningKeyUses, find)
+}
+
+/** Returns the rings, without those whose damaged note the ledger already has. */
+export function usableRings(directory: string, member: MemberKeys): Ring[] {
+  const isLogged = (ring: Ring): boolean =>
+    ring.epoch < member.epoch || erasOf(member).some(({ keys }) => hasKey(ring, keys.statement))
+  return readRings(directory).filter(
+    (ring) => isSignedBy(ring.note ?? '', member.root) || !isLogged(ring),
+  )
+}
+
+const orRecover = '. If no backup has it, run gridnode billing ledger recover'
+
+function hasKey({ directory }: Ring, publicKey: string): boolean {
+  return isKey(join(directory, 'statement.key'), publicKey)
+}
+
+function isKey(path: string, publicKey: string): boolean {
+  const text = isReadable(path) ? readFileSync(path, 'latin1') : ''
+  const seed = fromHex(text.replace(/\r?\n$/, ''))
+  return seed?.length === 32 && toHex(keyPairFromSeed(seed).publicKey) === publicKey
 }
 
 function isSignedBy(text: string, publicKey: string): boolean {

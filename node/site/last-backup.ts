@@ -1,6 +1,6 @@
 // Records the time and location of the latest backup in the data directory, for `gridnode health`.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { replaceFile } from '../system/files.ts'
@@ -30,8 +30,9 @@ export function readLastBackup(directory: string): LastBackup | undefined {
 
 /** Says how to get a file of the data directory back that every backup has. */
 export function copyAdvice(directory: string, path: string): string {
-  const backup = readLastBackup(directory)?.target ?? 'BACKUP'
-  const [from, to] = [join(backup, relative(directory, path)), path].map(shellWord)
+  const [name, latest] = [relative(directory, path), readLastBackup(directory)?.target]
+  const backup = latest !== undefined && existsSync(join(latest, name)) ? latest : 'BACKUP'
+  const [from, to] = [join(backup, name), path].map(shellWord)
   return `copy it from a backup: cp ${from} ${to}`
 }
 

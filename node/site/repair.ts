@@ -32,7 +32,7 @@ import type { Store } from '../store/level.ts'
 import { Problem } from '../system/failure.ts'
 import { offlineTime } from '../time/clock-record.ts'
 import { keyPath, readKey } from './identity.ts'
-import { openRing, readRings, storeRingNote } from './key-rings.ts'
+import { openRing, readRings, storeRingNote, usableRings, type Ring } from './key-rings.ts'
 import { holdStoppedSite, type HeldSite } from './open-site.ts'
 import { upgradeConfig } from './upgrade.ts'
 
@@ -252,9 +252,10 @@ function requireMember({ directory, config, view, root }: Opened): void {
  * Appends the notes that the root key has signed, even if this database has lost them. Returns the
  * rotations that follow lost public statements; they take effect once their epoch has ended.
  */
-function applyRings({ directory, view }: Opened): string[] {
+function applyRings(opened: Opened): string[] {
+  const { view } = opened
   const late: string[] = []
-  for (const { note, epoch, directory: ring } of readRings(directory)) {
+  for (const { note, epoch, directory: ring } of ringsOf(opened)) {
     if (note === undefined) continue
     const applied = logRenewal(view, note)
     if (applied.ok) continue
@@ -263,6 +264,10 @@ function applyRings({ directory, view }: Opened): string[] {
     else throw ringProblem(ring, applied.refusal)
   }
   return late
+}
+
+function ringsOf({ directory, view, config }: Opened): Ring[] {
+  return usableRings(directory, view.get('ledgerMembers', config.site.name)!)
 }
 
 function ringProblem(what: string, refusal: LedgerRefusal): Problem {
@@ -311,7 +316,7 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
   }
   const { site, epoch } = openHead(view)
   // A note signed by an interrupted run is valid, and no other note may get its number.
-  for (const { note, directory: ring } of readRings(directory)) {
+  for (const { note, directory: ring } of ringsOf(opened)) {
     if (note === undefined) continue
     const applied = logRenewal(view, note)
     if (!applied.ok) throw ringProblem(ring, applied.refusal)

@@ -250,6 +250,18 @@ t(
   },
 )
 
+t('a new epoch makes up for a damaged note that no backup has', async (ctx) => {
+  const directory = await founded(ctx)
+  const check = () =>
+    read(directory, (view) => readNamedKeys(directory, view.get('ledgerMembers', site)!))
+  const note = join((await rotate({ directory })).keys, 'renewal')
+  writeFileSync(note, readFileSync(note, 'utf8').replace('key', 'kez'))
+  await assert.rejects(check(), /renewal is damaged.* BACKUP.* ledger recover/)
+  assert.equal((await recover({ directory })).epoch, 2)
+  await check()
+  assert.equal((await rotate({ directory })).keys, join(directory, 'keys', 'e2.1'))
+})
+
 t('recover applies key rotations that are missing from a restored database', async (ctx) => {
   const directory = await founded(ctx)
   const db = join(directory, 'db')
