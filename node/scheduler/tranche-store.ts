@@ -62,7 +62,7 @@ function readTranche<Note>(path: string): StoredTranche<Note> {
   throw new Problem(
     'system',
     `${path} is damaged; check the disk, and delete the file: rm ${shellWord(path)}. Its tasks ` +
-      'are then reported as lost',
+      'are then reported as lost, once the scheduler no longer lists them',
   )
 }
 

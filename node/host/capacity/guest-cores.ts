@@ -196,6 +196,9 @@ class GuestCores {
     const observations: Observation[] = []
     for (const [tag, { submission, note, over }] of this.#tranches) {
       const words = this.#coresMax(submission) < Infinity ? waitingMessage : nextPartMessage
+      const unconfirmed = note.parts.flatMap((part) =>
+        part.localId === undefined && !byTag.has(part.tag) ? part.tasks : [],
+      )
       for (const part of note.parts) {
         for (const one of byTag.get(part.tag) ?? []) {
           if (one.status.kind === 'ended') over.add(one.taskIndex)
@@ -203,7 +206,7 @@ class GuestCores {
         }
         byTag.delete(part.tag)
       }
-      for (const taskIndex of note.waiting) {
+      for (const taskIndex of [...unconfirmed, ...note.waiting]) {
         const held = note.held.includes(taskIndex) && { held: true as const }
         observations.push({
           tag,

@@ -214,6 +214,22 @@ t(
   },
 )
 
+t('the tasks of a part that the scheduler has not confirmed are queued', async (ctx) => {
+  const { open } = site(ctx)
+  const [driver, submission] = [await open(), guest(1, 5)]
+  const real = Object.getOwnPropertyDescriptors(ArrayLimited.prototype)
+  ctx.after(() => void Object.defineProperties(ArrayLimited.prototype, real))
+  ArrayLimited.prototype.submit = () => Promise.reject(new Error('timed out'))
+  await driver.submit(submission, never).catch(() => undefined)
+  await driver.stop()
+  const restarted = await open()
+  ctx.after(() => restarted.stop())
+  assert.equal(
+    (await statuses(restarted, submission)).map(({ kind }) => kind),
+    ['queued'],
+  )
+})
+
 t('[RUN-19] a part waits for earlier ones while the queue is full', async (ctx) => {
   const { open, pass } = site(ctx, 1, { arrayMax: 2, tasksQueuedMax: 3 })
   const driver = await open()
