@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, type Dirent } from 'node:fs'
 import { join } from 'node:path'
 import { deserialize } from 'node:v8'
-import { parseJson } from '../../node/system/decoding.ts'
+import { parseChecked } from '../../node/system/checked-json.ts'
 import { codeOf } from '../../node/system/failure.ts'
 import { replaceThrough, uniqueSuffix } from '../base/shared-files.ts'
 import { stateDirectory, stateRoot } from '../base/state-directory.ts'
@@ -45,7 +45,7 @@ export function readRecords<Value>(
   directory: string,
   names = namesIn(terminal, directory),
 ): Stored<Value>[] {
-  return readAll(terminal, directory, names, (bytes) => parseJson(bytes.toString()))
+  return readAll(terminal, directory, names, (bytes) => parseChecked(bytes.toString()))
 }
 
 /** Reads the entries of a table of state-table.ts, for all sites. */

@@ -122,7 +122,11 @@ export async function openHost(ctx: Context, setup: string, driver?: Driver) {
       pool: { prepare() {}, assignedEpochMs() {}, inspectSoon() {} },
       taskSubmission: {},
       outbox: { prepare: () => Promise.resolve() },
-      jobsSpace: { checkWriting: () => Promise.resolve({}), refusedBytes: () => Infinity },
+      jobsSpace: {
+        check: () => Promise.resolve({}),
+        checkWriting: () => Promise.resolve({}),
+        refusedBytes: () => Infinity,
+      },
       logger,
       outputBytesMax: options.outputBytesMax ?? MiB,
     } as unknown as HostParts
