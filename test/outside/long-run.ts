@@ -44,82 +44,86 @@ function entriesIn(state: string): Record<string, number> {
   return Object.fromEntries(directories.map((one) => [one, readdirSync(join(state, one)).length]))
 }
 
-t('memory, descriptors and state level off, and the ledgers verify', async (ctx) => {
-  const folder = ctx.tmp()
-  const options = [
-    '--scheduler',
-    'embedded',
-    '--cores',
-    '4',
-    '--set=credit.default_limit="1000000 cr"',
-  ]
-  const sites: Site[] = []
-  for (const name of ['a', 'b', 'c'])
-    sites.push(
-      await addSite(ctx, folder, { name, options, ...(sites[0] && { sponsor: sites[0] }) }),
-    )
-  await waitForLinks({ sites })
-  const user = place(folder, 'work', { node: sites[0]!.directory, flavour: 'slurm' })
-  writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nsort data >result\n')
-  const state = join(user.env['HOME']!, '.local/state/gridnode')
-  const submit = async (turn: number): Promise<void> => {
-    const text = `${turn}\n`.repeat(2_000)
-    writeFileSync(join(user.directory, 'data'), text)
-    const host = sites[1 + (turn % 2)]!.name
-    const ran = await follow(user, ['sbatch', '-W', '-o', 'log', '-M', host, 'job.sh'])
-    assert.equal(ran.code, 0, ran.err)
-    assert.equal(readFileSync(join(user.directory, 'result'), 'utf8'), text)
-  }
-  // The second job replaces the files of the first.
-  for (const turn of [100_000, 100_001]) await submit(turn)
-  addEarlierJobs(state, readdirSync(join(state, 'batch/undo'))[0]!)
-  const before = entriesIn(state)
-  const endMs = performance.now() + minutes * 60_000
-  const repeat = async (intervalMs: number, work: (turn: number) => Promise<void>) => {
-    for (let turn = 0; performance.now() < endMs; turn++)
-      await Promise.all([work(turn), pause(intervalMs)])
-  }
-  const samples: Record<string, number>[] = []
-  let jobs = 0
-  await Promise.all([
-    ...sites.map((site) =>
-      repeat(everyMs.api, async (turn) => {
-        const script = `#!/bin/sh\nseq ${turn} ${turn + (turn % 3) * 1_000}\n`
-        const { note } = await prepare({ script, options: { place: 'remote' } })
-        const { job } = await site.client.post<SubmitResponse>('/v1/jobs', note)
-        const { state, note: why } = await ended(site, job)
-        assert.equal(state, 'done', why)
+t(
+  'memory, descriptors and state level off, and the ledgers verify',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const options = [
+      '--scheduler',
+      'embedded',
+      '--cores',
+      '4',
+      '--set=credit.default_limit="1000000 cr"',
+    ]
+    const sites: Site[] = []
+    for (const name of ['a', 'b', 'c'])
+      sites.push(
+        await addSite(ctx, folder, { name, options, ...(sites[0] && { sponsor: sites[0] }) }),
+      )
+    await waitForLinks({ sites })
+    const user = place(folder, 'work', { node: sites[0]!.directory, flavour: 'slurm' })
+    writeFileSync(join(user.directory, 'job.sh'), '#!/bin/sh\nsort data >result\n')
+    const state = join(user.env['HOME']!, '.local/state/gridnode')
+    const submit = async (turn: number): Promise<void> => {
+      const text = `${turn}\n`.repeat(2_000)
+      writeFileSync(join(user.directory, 'data'), text)
+      const host = sites[1 + (turn % 2)]!.name
+      const ran = await follow(user, ['sbatch', '-W', '-o', 'log', '-M', host, 'job.sh'])
+      assert.equal(ran.code, 0, ran.err)
+      assert.equal(readFileSync(join(user.directory, 'result'), 'utf8'), text)
+    }
+    // The second job replaces the files of the first.
+    for (const turn of [100_000, 100_001]) await submit(turn)
+    addEarlierJobs(state, readdirSync(join(state, 'batch/undo'))[0]!)
+    const before = entriesIn(state)
+    const endMs = performance.now() + minutes * 60_000
+    const repeat = async (intervalMs: number, work: (turn: number) => Promise<void>) => {
+      for (let turn = 0; performance.now() < endMs; turn++)
+        await Promise.all([work(turn), pause(intervalMs)])
+    }
+    const samples: Record<string, number>[] = []
+    let jobs = 0
+    await Promise.all([
+      ...sites.map((site) =>
+        repeat(everyMs.api, async (turn) => {
+          const script = `#!/bin/sh\nseq ${turn} ${turn + (turn % 3) * 1_000}\n`
+          const { note } = await prepare({ script, options: { place: 'remote' } })
+          const { job } = await site.client.post<SubmitResponse>('/v1/jobs', note)
+          const { state, note: why } = await ended(site, job)
+          assert.equal(state, 'done', why)
+          jobs++
+        }),
+      ),
+      repeat(everyMs.batch, async (turn) => {
+        await submit(turn)
         jobs++
       }),
-    ),
-    repeat(everyMs.batch, async (turn) => {
-      await submit(turn)
-      jobs++
-    }),
-    repeat(everyMs.backup, async () => {
-      for (const { directory } of sites) {
-        rmSync(`${directory}.backup`, { recursive: true, force: true })
-        const ran = await gridnode('admin', 'backup', '--dir', directory, `${directory}.backup`)
-        assert.equal(ran.code, 0, ran.err)
-      }
-      samples.push(Object.assign({}, ...sites.map(usageOf)))
-      console.log(samples.length, `${jobs} jobs`, JSON.stringify(samples.at(-1)))
-    }),
-  ])
-  await settled({ sites })
-  // A start compares the database with its last commit.
-  for (const site of sites) await site.stop().then(() => site.start())
-  await allVerify(folder, sites)
-  for (const [directory, count] of Object.entries(entriesIn(state))) {
-    console.log(`${directory}: ${before[directory] ?? 0} entries before, ${count} after`)
-    assert.ok(count <= (before[directory] ?? 0) + 50, directory)
-  }
-  const quarter = Math.floor(samples.length / 4)
-  for (const name of Object.keys(samples[0]!)) {
-    const [third, last] = [samples.slice(-2 * quarter, -quarter), samples.slice(-quarter)].map(
-      (part) => part.map((one) => one[name]!).toSorted((a, b) => a - b)[quarter >> 1]!,
-    ) as [number, number]
-    console.log(`${name}: median ${third} in the third quarter, ${last} in the last`)
-    assert.ok(last <= third * 1.1 + 2, name)
-  }
-})
+      repeat(everyMs.backup, async () => {
+        for (const { directory } of sites) {
+          rmSync(`${directory}.backup`, { recursive: true, force: true })
+          const ran = await gridnode('admin', 'backup', '--dir', directory, `${directory}.backup`)
+          assert.equal(ran.code, 0, ran.err)
+        }
+        samples.push(Object.assign({}, ...sites.map(usageOf)))
+        console.log(samples.length, `${jobs} jobs`, JSON.stringify(samples.at(-1)))
+      }),
+    ])
+    await settled({ sites })
+    // A start compares the database with its last commit.
+    for (const site of sites) await site.stop().then(() => site.start())
+    await allVerify(folder, sites)
+    for (const [directory, count] of Object.entries(entriesIn(state))) {
+      console.log(`${directory}: ${before[directory] ?? 0} entries before, ${count} after`)
+      assert.ok(count <= (before[directory] ?? 0) + 50, directory)
+    }
+    const quarter = Math.floor(samples.length / 4)
+    for (const name of Object.keys(samples[0]!)) {
+      const [third, last] = [samples.slice(-2 * quarter, -quarter), samples.slice(-quarter)].map(
+        (part) => part.map((one) => one[name]!).toSorted((a, b) => a - b)[quarter >> 1]!,
+      ) as [number, number]
+      console.log(`${name}: median ${third} in the third quarter, ${last} in the last`)
+      assert.ok(last <= third * 1.1 + 2, name)
+    }
+  },
+  { timeoutSeconds: minutes * 60 + 1_200 },
+)

@@ -1,5 +1,6 @@
 // Replaces the database of a stopped site with a copy of its intact records, because LevelDB cannot
-// remove a malformed block, and recreates the files that can be derived. No commit is lost, so the site stays in its epoch.
+// remove a malformed block, and recreates the files that can be derived. No commit is lost, so the
+// site stays in its epoch.
 //
 // Invariants: the old database is preserved. The copy has every resident record. It may lack ledger
 // records, which the daemon repairs, and other records only with the administrator's consent.
