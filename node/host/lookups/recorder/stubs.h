@@ -100,9 +100,9 @@ static bool fill_stub(const char *path, int from, long at) {
   put(handle, proc_path(SYS(getpid, 0), "fd/", fd));
   bool is_stub = stub && !SYS(fstat, fd, &status) && has_stub_mode(&status) && read_link(handle, real) > 0 &&
                  equals(real, path);
-  // [SUPPLY-5] The content would replace what an untraced process has written.
-  if (is_stub && from >= 0 && (status.st_size || (long)status.st_mtime != (long)(stub->modified_ns / SECOND_NS)))
-    set_incomplete();
+  // [SUPPLY-5] The content would replace what an untraced process has written. A time of 0 is unknown.
+  bool is_newer = is_stub && stub->modified_ns && (long)status.st_mtime > (long)(stub->modified_ns / SECOND_NS);
+  if (is_stub && from >= 0 && (status.st_size || is_newer)) set_incomplete();
   bool is_done = is_stub ? write_stub(handle, stub, from, at) : from >= 0 || !has_stub_mode(&status);
   if (is_stub && from >= 0 && !SYS(fstat, fd, &status)) fact_of(key_of_version(&status));
   SYS(close, fd);
