@@ -131,7 +131,11 @@ export async function startHtcondor(
         (await list('condor_q', '-constraint', 'RemoteHost =!= undefined', '-af', 'ClusterId'))
           .length === 0,
     )
-    await eventually(async () => (await list('condor_status', '-af', 'Name')).length === 1)
+    await eventually(async () => {
+      const slots = await list('condor_status', '-af', 'Name', 'State', 'Activity', 'JobId')
+      if (slots.length !== 1) throw new Error(`the slots are ${slots.join('; ')}`)
+      return true
+    })
     // The driver's jobs stay in the queue after they end. If one were still running, its machine
     // would wait for an hour.
     await command(['condor_rm', '-all', '-forcex']).catch(() => {})
@@ -205,6 +209,8 @@ function configurationOf(
     'UPDATE_INTERVAL = 5',
     'SHADOW_QUEUE_UPDATE_INTERVAL = 2',
     'STARTER_UPDATE_INTERVAL = 1',
+    // By default, an abandoned claim or the ad of a deleted slot outlasts the deadline of a test.
+    ...['CLASSAD_LIFETIME', 'MATCH_TIMEOUT', 'UNUSED_CLAIM_TIMEOUT'].map((name) => `${name} = 60`),
     // Probing the machine takes longer than the rest of the startup.
     'RunBenchmarks = FALSE',
     'ENABLE_URL_TRANSFERS = FALSE',

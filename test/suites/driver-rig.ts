@@ -130,8 +130,12 @@ export async function all(
   submission: Submission,
   holds: (status: TaskStatus) => boolean,
 ): Promise<void> {
+  let last: readonly (TaskStatus | undefined)[] = []
   await settled(rig, async () => {
-    return (await statuses(driver, submission)).every((status) => status && holds(status))
+    last = await statuses(driver, submission)
+    return last.every((status) => status && holds(status))
+  }).catch((cause: unknown) => {
+    throw new Error(`the last statuses were ${JSON.stringify(last)}`, { cause })
   })
 }
 
