@@ -30,6 +30,7 @@ import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import { systemTarget } from './store/system-target.ts'
 import { tableBlockTarget } from './store/table-block-target.ts'
+import { storedTargets } from './stored-targets.ts'
 import type { Target } from './target.ts'
 import { ticketTargets } from './ticket-targets.ts'
 import { userTargets } from './user-targets.ts'
@@ -67,6 +68,7 @@ export function allTargets(): Target[] {
     scanTarget,
     ...ticketTargets(),
     ...consoleTargets(),
+    ...storedTargets(),
     ...sessionTargets(),
     ...stepTargets(recorded),
     walkTarget(recorded),
