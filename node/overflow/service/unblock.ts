@@ -34,17 +34,30 @@ export function openUnblocking(service: Service): () => Promise<void> {
         // The record must last until the controller has saved the release.
         const known = records.proxies.get(job.id)
         if (known?.returned) records.proxies.set(job.id, { ...known, returned: nowSeconds() })
-        // An administrator's hold keeps the text of the failed launch, but its owner cannot end it.
-        const { prefix } = await asUser(job.uid)
-        try {
-          await command(settings, [...prefix, 'scontrol', 'release', nameOf(job)])
-          log(`job ${nameOf(job)}: released after a failed launch`)
-        } catch (error) {
-          log(`job ${nameOf(job)}: stays held after a failed launch: ${messageOf(error)}`)
-        }
+        const refusal = await release(service, job)
+        const outcome = refusal
+          ? `stays held after a failed launch: ${refusal}`
+          : 'released after a failed launch'
+        log(`job ${nameOf(job)}: ${outcome}`)
       })
     }
   }
+}
+
+/**
+ * Returns the reason if the job stays held. An administrator's hold keeps the text of the failed launch,
+ * so the only sign of it is that Slurm does not let the owner end it.
+ */
+async function release({ settings }: Service, job: QueuedJob): Promise<string | undefined> {
+  const { prefix } = await asUser(job.uid)
+  const refusalOf = (...words: string[]) =>
+    command(settings, [...prefix, 'scontrol', ...words]).then(() => undefined, messageOf)
+  const refusal = await refusalOf('release', nameOf(job))
+  if (refusal === undefined) return undefined
+  // [FORWARD-9] A submit filter may refuse every change, even this one, which alters nothing.
+  if ((await refusalOf('update', `JobId=${nameOf(job)}`, 'Requeue=1')) === undefined) return refusal
+  await scontrol(settings, 'release', nameOf(job))
+  return undefined
 }
 
 /** A crash of the service may have lost the record. */

@@ -1,7 +1,7 @@
 // Tests the loops of the overflow service against a real Slurm in several configurations. The test
 // acts as the agent, and its jobs as proxies; test/campus/overflow/ has the real ones.
 
-import { chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   grantOf,
@@ -11,8 +11,7 @@ import {
   writeChange,
 } from '../../../cli/agent/overflow/spool.ts'
 import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
-import { runLoops } from '../../../node/overflow/service/run.ts'
-import { nameOf, readJobs, setPartitions } from '../../../node/overflow/service/slurm.ts'
+import { nameOf, setPartitions } from '../../../node/overflow/service/slurm.ts'
 import { openRecords } from '../../../node/overflow/service/state.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
 import { exclusivityOf } from '../../../node/overflow/slurm-job.ts'
@@ -20,124 +19,11 @@ import { fieldsSuffix } from '../../../node/overflow/spool.ts'
 import { assert, eventually, type Context } from '../../harness.ts'
 import { overlappingSuite } from '../../overlap.ts'
 import { slurmPath } from '../debian/slurm-installation.ts'
-import { openCluster } from '../slurm-rig.ts'
+import { openRig, withLimits } from './admission-rig.ts'
 
 const t = overlappingSuite('admission on Slurm', 4)
-const withLimits = 'AccountingStorageEnforce=limits'
 
 const shared = 'OverSubscribe=FORCE:500'
-
-/** Returns a cluster whose only core in `main` is busy. `sharing` is that of the proxy partition. */
-async function openRig(ctx: Context, configuration: readonly string[] = [], sharing = '') {
-  const nodes = ['g1', 'g2']
-  const cluster = await openCluster(ctx, {
-    ...(configuration.includes(withLimits) && { accounting: true }),
-    omitsMain: true,
-    nodes: [
-      { name: 'n1', cpus: 1 },
-      { name: 'n2', cpus: 32 },
-      ...nodes.map((name) => ({ name, cpus: 256, features: 'gridnode-proxy' })),
-    ],
-    partitions: [
-      'PartitionName=main Nodes=n1 Default=YES MaxTime=30',
-      'PartitionName=wide Nodes=n2',
-      'PartitionName=grid Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF State=DOWN',
-      `PartitionName=grid-proxy Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF TRESBillingWeights=CPU=0 ${sharing}`,
-    ],
-    configuration,
-  })
-  const directory = ctx.tmp()
-  const paths = { state: directory, run: directory, spool: join(directory, 'users') }
-  const settings = {
-    partition: 'grid',
-    nodes,
-    address: '127.0.0.1',
-    port: 1,
-    cpusPerNode: 256,
-    proxiesMax: 99,
-    proxiesPerUserMax: 99,
-    autoConstraints: 'off' as const,
-    launcher: '/bin/true',
-    directory,
-    searchPath: `${directory}:${slurmPath}`,
-    slurmConf: cluster.confPath,
-  }
-  const market = {
-    freeCores: async () => 0,
-    reportStays: async () => 0,
-    reportRuns: async () => undefined,
-    nativeState: async () => 'unknown' as const,
-  }
-  const log: string[] = []
-  const start = () => {
-    const controller = new AbortController()
-    const done = runLoops({
-      settings,
-      paths,
-      market,
-      mayLeave: () => true,
-      signal: controller.signal,
-      log: (line) => void log.push(line),
-    })
-    const stop = async () => {
-      controller.abort()
-      await done
-    }
-    ctx.after(stop)
-    return stop
-  }
-  const sh = async (line: string) => (await cluster.command(['sh', '-ec', line])).trim()
-  const jobs = () => readJobs(settings)
-  const job = async (name: string) => (await jobs()).find((one) => nameOf(one) === name)!
-  const spoolOf = (uid = process.getuid!()) => join(paths.spool, String(uid))
-  const rig = {
-    spoolOf,
-    settings,
-    cluster,
-    market,
-    paths,
-    log,
-    start,
-    sh,
-    jobs,
-    job,
-    stop: start(),
-    submit: (options = '') =>
-      sh(`sbatch --parsable -o /dev/null --wrap 'exec sleep 1800' ${options}`),
-    reaches: (state: string) => eventually(() => readStatus(directory).state === state),
-    runs: (name: string) => eventually(async () => (await job(name)).state === 'RUNNING'),
-    listed: (name: string) =>
-      eventually(async () => {
-        const { id, uid } = await job(name)
-        return readIndex(spoolOf(uid)).find((one) => one.id === id)
-      }),
-    /** Returns the reply of the service. */
-    async request(name: string, change: string) {
-      const { id, uid } = await job(name)
-      writeChange(spoolOf(uid), id, change)
-      chownSync(join(spoolOf(uid), 'changes', String(id)), uid, -1)
-      await eventually(() => readReply(spoolOf(uid), id) !== undefined)
-      return readReply(spoolOf(uid), id)!
-    },
-    /** Starts the job as a proxy, and returns its directory in the spool. */
-    async forward(name: string) {
-      const { id } = await rig.listed(name)
-      assert.equal(await rig.request(name, 'move'), '')
-      const own = join(spoolOf((await job(name)).uid), String(id))
-      mkdirSync(own, { recursive: true })
-      await rig.runs(name)
-      return own
-    },
-    async sendBack(name: string) {
-      assert.equal(await rig.request(name, 'return too large'), '')
-      await eventually(async () => !(await job(name)).partitions.includes('grid-proxy'))
-    },
-  }
-  const blocker = await rig.submit()
-  await rig.runs(blocker)
-  await rig.reaches('full')
-  return { ...rig, blocker }
-}
 
 t(
   '[ADMIT-1] [ADMIT-2] waiting jobs are listed with their arguments, and arrays in part',
@@ -620,18 +506,36 @@ t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx)
   await runs(id)
 })
 
-t("[ADMIT-12] a release needs no record, and spares an administrator's hold", async (ctx) => {
-  const { sh, submit, job, jobs, stop, start, log } = await openRig(ctx, failingIn(ctx, 'wide'))
-  await stop()
-  const fail = () => submit('-t 5 -p wide -D / --uid nobody --gid nogroup -H')
-  const [moved, held, other] = [await fail(), await fail(), await fail()]
-  await sh(`scontrol release ${moved},${held},${other}`)
-  await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 3)
-  await sh(`scontrol update job ${moved},${held} Comm='gridnode: returned'; scontrol hold ${held}`)
-  start()
-  await eventually(() => [`${moved}: released`, `${held}: stays`].every((s) => log.join().match(s)))
-  assert.equal([(await job(held)).priority, (await job(other)).priority], [0, 0])
-})
+const fixingFilter = `function slurm_job_submit() return slurm.SUCCESS end
+function slurm_job_modify(change, job, partitions, uid)
+  return (uid == 0 or job.name ~= "fixed") and slurm.SUCCESS or slurm.ESLURM_ACCESS_DENIED
+end`
+
+t(
+  "[ADMIT-12] a release needs no record or filter's consent, and spares an administrator's hold",
+  async (ctx) => {
+    const rig = await openRig(ctx, failingIn(ctx, 'wide'), '', fixingFilter)
+    const { sh, submit, job, jobs, stop, start, log } = rig
+    await stop()
+    const fail = (name = 'job') =>
+      submit(`-J ${name} -t 5 -p wide -D / --uid nobody --gid nogroup -H`)
+    const [moved, fixed, held, other] = [
+      await fail(),
+      await fail('fixed'),
+      await fail(),
+      await fail(),
+    ]
+    await sh(`scontrol release ${moved},${fixed},${held},${other}`)
+    await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 4)
+    await sh(
+      `scontrol update job ${moved},${fixed},${held} Comm='gridnode: returned'; scontrol hold ${held}`,
+    )
+    start()
+    const outcomes = [`${moved}: released`, `${fixed}: released`, `${held}: stays`]
+    await eventually(() => outcomes.every((outcome) => log.join().includes(outcome)))
+    assert.equal([(await job(held)).priority, (await job(other)).priority], [0, 0])
+  },
+)
 
 t('[ADMIT-1] a job without another partition shows that overflow is paused', async (ctx) => {
   const { sh, submit, job, listed, spoolOf } = await openRig(ctx)
