@@ -80,7 +80,7 @@ for (const failover of ['off', '20s']) {
       await peer.stop()
       await damage(100, 'block')
       await expect(1, /database file .* is damaged.*--rebuild/, 'start')
-      await expect(3, /database file .* is damaged.*--rebuild/, 'health')
+      await expect(2, /database file .* is damaged.*--rebuild/, 'health')
       await expect(0, /the ledger lacks/, 'admin', 'repair', '--rebuild')
       await main.start()
       await expect(0, /the database is intact/, 'admin', 'repair', '--from', exported)

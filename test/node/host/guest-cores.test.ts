@@ -225,7 +225,7 @@ t('the tasks of a part that the scheduler has not confirmed are queued', async (
   const restarted = await open()
   ctx.after(() => restarted.stop())
   assert.equal(
-    (await statuses(restarted, submission)).map(({ kind }) => kind),
+    (await statuses(restarted, submission)).map((one) => one?.kind),
     ['queued'],
   )
 })
