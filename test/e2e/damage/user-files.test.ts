@@ -54,7 +54,8 @@ t('the results of every job arrive, or a message says how to get them', async (c
   const user = place(folder, 'work', { node: main.directory, flavour: 'slurm' })
   const [home, result] = [user.env['HOME']!, join(user.directory, 'result')]
   const run = (...words: string[]) => follow(user, words)
-  const own = (...words: string[]) => run(program, ...words, '--dir', main.directory)
+  const atSite = { ...user, env: { ...user.env, GRIDNODE_DIR: main.directory } }
+  const own = (...words: string[]) => follow(atSite, [program, ...words])
   const endHelpers = () =>
     eventually(() => helpersOf(home).map((pid) => endProcess(pid, 'SIGKILL')).length === 0)
   ctx.after(endHelpers)
