@@ -1,7 +1,8 @@
 // [ADMIT-12] Resumes the proxy nodes and releases the jobs that a crash of slurmctld, or a reboot of
 // the proxy machine, has left out of service.
 
-import { messageOf } from '../../system/failure.ts'
+import { codeOf } from '../../system/failure.ts'
+import type { OverflowSettings } from '../settings.ts'
 import { isInProxyPartition } from './moves.ts'
 import { command, nameOf, parseNodes, readJob, scontrol, type QueuedJob } from './slurm.ts'
 import { asUser } from './start-agent.ts'
@@ -22,42 +23,52 @@ export function openUnblocking(service: Service): () => Promise<void> {
     }
     const queued = new Set(service.queue.jobs.map(({ id }) => id))
     for (const id of releases.keys()) if (!queued.has(id)) releases.delete(id)
-    for (const job of service.queue.jobs) {
-      const count = releases.get(job.id) ?? 0
-      if (!job.hasLaunchFailed || !wasMoved(service, job) || service.signal.aborted) continue
-      if (handled.has(job) || count >= releasesPerJobMax) continue
+    const failed = service.queue.jobs.filter(
+      (job) =>
+        job.hasLaunchFailed &&
+        wasMoved(service, job) &&
+        !handled.has(job) &&
+        (releases.get(job.id) ?? 0) < releasesPerJobMax,
+    )
+    if (failed.length === 0) return
+    const codes = await readReasonCodes(settings, failed)
+    for (const job of failed.filter(({ id }) => codes?.has(id) ?? true)) {
+      if (service.signal.aborted) return
       handled.add(job)
-      releases.set(job.id, count + 1)
+      releases.set(job.id, (releases.get(job.id) ?? 0) + 1)
       await service.attempt('unblock a job', async () => {
+        // An administrator's hold keeps the text of the failed launch, and changes only its code.
+        if (codes && codes.get(job.id) !== 'JobHeldUser')
+          return log(`job ${nameOf(job)}: not released, as its reason is ${codes.get(job.id)}`)
         // Its owner may have released and held it since.
         if (!(await readJob(settings, job.id))?.hasLaunchFailed) return
         // The record must last until the controller has saved the release.
         const known = records.proxies.get(job.id)
         if (known?.returned) records.proxies.set(job.id, { ...known, returned: nowSeconds() })
-        const refusal = await release(service, job)
-        const outcome = refusal
-          ? `stays held after a failed launch: ${refusal}`
-          : 'released after a failed launch'
-        log(`job ${nameOf(job)}: ${outcome}`)
+        // Without the code, Slurm decides: it does not let an owner end an administrator's hold.
+        const prefix = codes ? [] : (await asUser(job.uid)).prefix
+        await command(settings, [...prefix, 'scontrol', 'release', nameOf(job)])
+        log(`job ${nameOf(job)}: released after a failed launch`)
       })
     }
   }
 }
 
-/**
- * Returns the reason if the job stays held. An administrator's hold keeps the text of the failed launch,
- * so the only sign of it is that Slurm does not let the owner end it.
- */
-async function release({ settings }: Service, job: QueuedJob): Promise<string | undefined> {
-  const { prefix } = await asUser(job.uid)
-  const refusalOf = (...words: string[]) =>
-    command(settings, [...prefix, 'scontrol', ...words]).then(() => undefined, messageOf)
-  const refusal = await refusalOf('release', nameOf(job))
-  if (refusal === undefined) return undefined
-  // [FORWARD-9] A submit filter may refuse every change, even this one, which alters nothing.
-  if ((await refusalOf('update', `JobId=${nameOf(job)}`, 'Requeue=1')) === undefined) return refusal
-  await scontrol(settings, 'release', nameOf(job))
-  return undefined
+/** Only JSON shows these codes. Returns undefined if Slurm is older than 21.08 or was built without it. */
+async function readReasonCodes(
+  settings: OverflowSettings,
+  jobs: readonly QueuedJob[],
+): Promise<Map<number, string> | undefined> {
+  const argv = ['squeue', '--all', '--local', '--json', `--jobs=${jobs.map(({ id }) => id).join()}`]
+  try {
+    const found = JSON.parse(await command(settings, argv)) as {
+      jobs: { job_id: number; state_reason: string }[]
+    }
+    return new Map(found.jobs.map((one) => [one.job_id, one.state_reason]))
+  } catch (error) {
+    if (codeOf(error) !== 'slurm') throw error
+    return undefined
+  }
 }
 
 /** A crash of the service may have lost the record. */

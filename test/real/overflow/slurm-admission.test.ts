@@ -517,25 +517,43 @@ t(
     const rig = await openRig(ctx, failingIn(ctx, 'wide'), '', fixingFilter)
     const { sh, submit, job, jobs, stop, start, log } = rig
     await stop()
-    const fail = (name = 'job') =>
-      submit(`-J ${name} -t 5 -p wide -D / --uid nobody --gid nogroup -H`)
-    const [moved, fixed, held, other] = [
-      await fail(),
-      await fail('fixed'),
-      await fail(),
-      await fail(),
-    ]
-    await sh(`scontrol release ${moved},${fixed},${held},${other}`)
-    await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 4)
-    await sh(
-      `scontrol update job ${moved},${fixed},${held} Comm='gridnode: returned'; scontrol hold ${held}`,
-    )
+    const fail = (name = 'job', owner = '--uid nobody --gid nogroup') =>
+      submit(`-J ${name} -t 5 -p wide -D / ${owner} -H`)
+    const released = [await fail(), await fail('fixed')]
+    // Slurm would let root, like an operator, end the hold of its own job.
+    const held = [await fail(), await fail('fixed'), await fail('job', '')]
+    const [moved, other] = [[...released, ...held], await fail()]
+    await sh(`scontrol release ${moved},${other}`)
+    await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 6)
+    await sh(`scontrol update job ${moved} Comm='gridnode: returned'; scontrol hold ${held}`)
     start()
-    const outcomes = [`${moved}: released`, `${fixed}: released`, `${held}: stays`]
+    const outcomes = [
+      ...released.map((id) => `${id}: released`),
+      ...held.map((id) => `${id}: not released, as its reason is JobHeldAdmin`),
+    ]
     await eventually(() => outcomes.every((outcome) => log.join().includes(outcome)))
-    assert.equal([(await job(held)).priority, (await job(other)).priority], [0, 0])
+    for (const id of [...held, other]) assert.equal((await job(id)).priority, 0)
   },
 )
+
+t("[ADMIT-12] without JSON output, a job is released with its owner's rights", async (ctx) => {
+  const { sh, submit, job, jobs, stop, start, log, paths } = await openRig(
+    ctx,
+    failingIn(ctx, 'wide'),
+  )
+  await stop()
+  const old = `#!/bin/sh\ncase "$*" in *--json*) exit 1; esac\nPATH=\${PATH#*:} exec squeue "$@"\n`
+  writeFileSync(join(paths.state, 'squeue'), old, { mode: 0o755 })
+  const fail = () => submit('-t 5 -p wide -D / --uid nobody --gid nogroup -H')
+  const [moved, held] = [await fail(), await fail()]
+  await sh(`scontrol release ${moved},${held}`)
+  await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 2)
+  await sh(`scontrol update job ${moved},${held} Comm='gridnode: returned'; scontrol hold ${held}`)
+  start()
+  await eventually(() => log.includes(`job ${moved}: released after a failed launch`))
+  await eventually(() => log.some((line) => /unblock a job.*permission denied/.test(line)))
+  assert.equal((await job(held)).priority, 0)
+})
 
 t('[ADMIT-1] a job without another partition shows that overflow is paused', async (ctx) => {
   const { sh, submit, job, listed, spoolOf } = await openRig(ctx)
