@@ -4,7 +4,7 @@
 // Of two open offers for one payment, both sites let only the same one be agreed.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
-import type { View } from '../../base/tables.ts'
+import type { Draft, View } from '../../base/tables.ts'
 import { allocationPaymentOf } from '../../rules/ledger/allocation-payment.ts'
 import { creditNoteOf, undated } from '../../rules/ledger/billing-references.ts'
 import type { StatementOf } from '../../rules/ledger/statement.ts'
@@ -15,7 +15,8 @@ import type { PaymentRecord } from '../model/trust-records.ts'
 export type Offer = Extract<Proposal, { readonly kind: 'settle' }> & { readonly sid: Sid }
 type Tables = View<CoreTables>
 
-const paymentsMax = 10_000
+/** A repeated `settle --agree` finds its payment by a scan, so the latest ones stay in memory. */
+const residentMax = 1_000
 
 const keyOf = (peer: SiteName, reference: string): string => `${peer}/${undated(reference)}`
 
@@ -71,8 +72,11 @@ export function paymentRecords(
   return amount > 0n ? [[key, { kind: 'forgive', sid, amount, payer: 'them' }]] : []
 }
 
-export function storePayment(view: Tables, [key, record]: readonly [string, PaymentRecord]): void {
-  const keys = Array.from(view.entries('payments'), ([one]) => one)
-  if (keys.length >= paymentsMax) view.remove('payments', keys[0]!)
+export function storePayment(
+  view: Draft<CoreTables>,
+  [key, record]: readonly [string, PaymentRecord],
+): void {
+  if (view.count('payments') >= residentMax)
+    for (const [one] of Array.from(view.entries('payments'))) view.archive('payments', one)
   view.put('payments', key, record)
 }

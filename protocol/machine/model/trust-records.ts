@@ -117,7 +117,7 @@ export interface TrustTables extends RelationTables {
   exposed: { readonly home: SiteName; readonly epochMs: number; readonly detail: string }
   /** By peer: the last reconciliation, and the offers since then. */
   reconciles: ReconcileRecord
-  /** By `site/reference`: payments and write-offs that this site has stated, each only once. */
+  /** By `site/reference`: the agreed payments and this site's write-offs. */
   payments: PaymentRecord
   /** By credit hold: this site's rulings as an arbiter. */
   rulings: { readonly note: string; readonly amount: Microcredits }

@@ -12,6 +12,7 @@ import type { Sid } from '../../../../protocol/base/ids.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
 import { allowanceFor } from '../../../../protocol/machine/home/users/allowances.ts'
 import { issue } from '../../../../protocol/machine/ledger/delivery.ts'
+import { storePayment } from '../../../../protocol/machine/ledger/payments.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
 import { defaultTerms } from '../../../../protocol/rules/jobs/users/billing-rules.ts'
 import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
@@ -201,6 +202,18 @@ t('a payment that both sites record is counted once', () => {
   assert.match(send(home, payment(host, 'us')), /^already recorded/)
   assert.match(send(host, payment(home, 'them', 1)), /already used for 0.002 cr/)
   assert.equal(balanceOf(view(host), host.name, home.name), 9_000n)
+})
+
+t('a reference is remembered after any number of later payments', () => {
+  const { world, home, host, send } = charged()
+  send(home, payment(host, 'us'))
+  send(host, { verb: 'settle_agree', settle: '' })
+  const record = view(home).get('payments', `${host.name}/wire 99`)!
+  within(world, home, (turn) => {
+    for (let at = 0; at < 10_001; at++) storePayment(turn.view, [`${host.name}/${at}`, record])
+  })
+  assert.ok([...view(home).entries('payments')].length <= 1_000)
+  assert.match(send(home, payment(host, 'us')), /^already recorded/)
 })
 
 t('of two offers that cross, both sites accept the same one', () => {
