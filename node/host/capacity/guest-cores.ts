@@ -6,7 +6,6 @@
 // tranche and number, so a crash never starts a task twice. Its cores count as used until its tasks
 // are observed to have finished.
 
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type {
   ControlAction,
@@ -21,6 +20,18 @@ import { trancheStore, type TrancheStore } from '../../scheduler/tranche-store.t
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
+import { forgotten } from '../watch/forgotten-tasks.ts'
+import {
+  among,
+  half,
+  openTasks,
+  partTag,
+  without,
+  type LimitedTranche,
+  type Part,
+  type TaskSelection,
+  type TrancheState,
+} from './tranche-parts.ts'
 
 interface GuestCoresOptions {
   readonly stateDirectory: string
@@ -30,40 +41,6 @@ interface GuestCoresOptions {
   /** Returns the cores of the unfinished tasks of each guest tranche submitted to the scheduler. */
   submittedCores(): Iterable<readonly [tag: string, cores: number]>
 }
-
-interface Part {
-  readonly tag: string
-  tasks: readonly number[]
-  /**
-   * The scheduler's job id. Absent until the scheduler has responded; '' if it rejected the part.
-   */
-  localId?: string
-}
-
-interface TrancheState {
-  readonly parts: Part[]
-  /** Tasks not yet assigned to a part. */
-  waiting: readonly number[]
-  held: readonly number[]
-  /** Tasks that ended without reaching the scheduler. */
-  readonly ended: { readonly taskIndex: number; readonly status: EndedTask }[]
-  /** The size of a part, after the scheduler has rejected a larger array. */
-  tasksMax?: number
-  /** The gate of a copy was opened, possibly before its task was submitted. */
-  isGateOpen?: true
-}
-
-interface LimitedTranche {
-  readonly sequence: number
-  readonly submission: Submission
-  readonly note: TrancheState
-  /** Submitted tasks that were observed to have finished since the daemon started. */
-  readonly over: Set<number>
-  /** The scheduler's queue was full when `over` had this size. */
-  fullAt?: number
-}
-
-type TaskSelection = readonly number[] | 'all'
 
 const feedTimeoutMs = 120_000
 /** Also takes the place of the scheduler's ID. */
@@ -104,6 +81,8 @@ class GuestCores {
   readonly #options: GuestCoresOptions
   /** In order of submission. */
   readonly #tranches = new Map<string, LimitedTranche>()
+  /** The parts from before the start that the inner driver has not listed since. */
+  readonly #unseen = new Set<string>()
   readonly #listeners: (() => void)[] = []
   readonly #stopping = new AbortController()
   #store: TrancheStore<TrancheState> | undefined
@@ -123,6 +102,7 @@ class GuestCores {
     for (const stored of this.#store.load()) {
       this.#tranches.set(stored.submission.tag, { ...stored, over: new Set() })
       this.#sequence = stored.sequence
+      for (const { tag, localId } of stored.note.parts) if (localId) this.#unseen.add(tag)
     }
   }
 
@@ -193,6 +173,11 @@ class GuestCores {
     const seen = await this.#inner.query(signal)
     if (this.#tranches.size === 0) return seen
     const byTag = Map.groupBy(seen, ({ tag }) => tag)
+    const lost = new Set<string>()
+    for (const tag of this.#unseen) {
+      if (byTag.has(tag)) this.#unseen.delete(tag)
+      else if ((await this.#inner.find(tag, signal)) === undefined) lost.add(tag)
+    }
     const observations: Observation[] = []
     for (const [tag, { submission, note, over }] of this.#tranches) {
       const words = this.#coresMax(submission) < Infinity ? waitingMessage : nextPartMessage
@@ -200,7 +185,10 @@ class GuestCores {
         part.localId === undefined && !byTag.has(part.tag) ? part.tasks : [],
       )
       for (const part of note.parts) {
-        for (const one of byTag.get(part.tag) ?? []) {
+        const listed = lost.has(part.tag)
+          ? part.tasks.map((taskIndex) => ({ taskIndex, status: forgotten }))
+          : byTag.get(part.tag)
+        for (const one of listed ?? []) {
           if (one.status.kind === 'ended') over.add(one.taskIndex)
           observations.push({ ...one, tag })
         }
@@ -454,6 +442,7 @@ class GuestCores {
   }
 
   #remove(tag: string): void {
+    for (const part of this.#tranches.get(tag)?.note.parts ?? []) this.#unseen.delete(part.tag)
     this.#store?.remove(tag)
     this.#tranches.delete(tag)
   }
@@ -461,28 +450,4 @@ class GuestCores {
   #hint(): void {
     for (const listener of this.#listeners) listener()
   }
-}
-
-/** The first part uses the tranche's tag, which administrators see in `gridnode admin guests`. */
-function partTag(tag: string, number: number): string {
-  return number === 0 ? tag : sha256Hex('gridnode/v1/part\n', `${tag} ${number}`).slice(0, 16)
-}
-
-function half(tasks: readonly number[]): number {
-  return Math.ceil(tasks.length / 2)
-}
-
-/** Counts the tasks of all parts that were not observed to have finished. */
-function openTasks({ note, over }: Pick<LimitedTranche, 'note' | 'over'>): number {
-  return note.parts.flatMap(({ tasks }) => tasks).filter((task) => !over.has(task)).length
-}
-
-function among(tasks: readonly number[], selected: TaskSelection): readonly number[] {
-  const included = new Set(selected === 'all' ? tasks : selected)
-  return tasks.filter((task) => included.has(task))
-}
-
-function without(tasks: readonly number[], others: readonly number[]): readonly number[] {
-  const excluded = new Set(others)
-  return tasks.filter((task) => !excluded.has(task))
 }

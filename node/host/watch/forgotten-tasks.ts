@@ -6,7 +6,14 @@ import type { HostTask } from '../../../protocol/machine/model/host-records.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Driver, EndedTask, Observation } from '../../scheduler/driver.ts'
 
-const words = "the host has lost its scheduler driver's record of the task"
+export const forgotten: EndedTask = {
+  kind: 'ended',
+  how: 'lost',
+  exitCode: 0,
+  words: "the host has lost its scheduler driver's record of the task",
+  startedEpochMs: 0,
+  endedEpochMs: 0,
+}
 
 /** Returns a query that adds those tasks. */
 export function queryWithForgotten(driver: Driver, tables: Tables): Driver['query'] {
@@ -23,9 +30,7 @@ export function queryWithForgotten(driver: Driver, tables: Tables): Driver['quer
     for (const { tag } of unseen.size > 0 ? observations : []) unseen.delete(tag)
     for (const [tag, tasks] of unseen) {
       if ((await driver.find(tag, signal)) !== undefined) continue
-      const times = { startedEpochMs: 0, endedEpochMs: 0 }
-      const status: EndedTask = { kind: 'ended', how: 'lost', exitCode: 0, words, ...times }
-      lost.push(...tasks.map(({ task }) => ({ tag, taskIndex: task, status })))
+      lost.push(...tasks.map(({ task }) => ({ tag, taskIndex: task, status: forgotten })))
       unseen.delete(tag)
     }
     return [...observations, ...lost.splice(0)]

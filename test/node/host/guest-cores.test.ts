@@ -275,3 +275,15 @@ suite('copies within the limit on guest cores')(
     assert.equal([ended.how, ended.exitCode], ['exited', 0])
   },
 )
+
+t('a part that the inner driver has forgotten is lost, and frees its cores', async (ctx) => {
+  const { cluster, open, pass } = site(ctx)
+  const [first, submission] = [await open(), guest(3, 5, 2)]
+  await first.submit(submission, never)
+  await first.stop()
+  cluster.cancel(submission.tag, 'all')
+  cluster.forget(submission.tag)
+  const driver = await open()
+  await pass(driver, 10)
+  assert.equal(await shown(driver, submission), 'lost lost exited')
+})
