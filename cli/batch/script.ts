@@ -2,8 +2,9 @@
 // script directives. The script comes from a file or standard input, or is generated from a
 // command.
 
-import { accessSync, constants, existsSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
+import { mayAccess } from '../../node/system/access.ts'
 import { readAtMost, type BoundedRead } from '../../node/system/bounded-read.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
@@ -23,7 +24,6 @@ import type { Context } from '../base/command.ts'
 import { failure, type CommandFailure } from '../base/failure.ts'
 import { emptyDirectory, type JobRecord } from '../results/records.ts'
 import { sequence } from '../results/stream-files.ts'
-import { attempt } from '../submit/local-paths.ts'
 import { withNodeSize } from '../submit/node-size.ts'
 import { scriptText, type ScriptSource, type ScriptText } from '../submit/script-text.ts'
 import { scriptRecord } from '../submit/submission-record.ts'
@@ -211,7 +211,7 @@ function isWritable(pattern: string): boolean {
   if (!isAbsolute(pattern) || /[%$^]/.test(dirname(pattern))) return true
   let path = pattern
   while (!existsSync(path)) path = dirname(path)
-  return attempt(() => accessSync(path, constants.W_OK) ?? true) ?? false
+  return mayAccess(path, 'write')
 }
 
 function slurmFieldsOf(args: readonly string[], { switches: { comment } }: Directives) {

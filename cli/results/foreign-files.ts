@@ -3,7 +3,8 @@
 
 import { accessSync, constants } from 'node:fs'
 import { dirname } from 'node:path'
-import { isOwn, mayAccess } from '../submit/local-paths.ts'
+import { mayAccess } from '../../node/system/access.ts'
+import { isOwn } from '../submit/local-paths.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
 import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'

@@ -1,6 +1,6 @@
 // Inspects paths of the submitting machine.
 
-import { accessSync, constants, lstatSync, readlinkSync, statSync, type Stats } from 'node:fs'
+import { lstatSync, readlinkSync, statSync, type Stats } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { ancestorsOf } from '../../protocol/rules/jobs/roots.ts'
 
@@ -81,17 +81,6 @@ export function isLink(path: string): boolean {
 
 export function isOwn(status: { readonly uid: number | bigint } | undefined): boolean {
   return status !== undefined && Number(status.uid) === process.getuid?.()
-}
-
-const accessModes = { read: constants.R_OK, write: constants.W_OK, execute: constants.X_OK }
-
-export function mayAccess(path: string, access: keyof typeof accessModes): boolean {
-  try {
-    accessSync(path, accessModes[access])
-    return true
-  } catch {
-    return false
-  }
 }
 
 /** Returns whether every user of this machine may read the path. */

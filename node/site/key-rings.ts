@@ -5,7 +5,7 @@
 // Invariants: a key is never overwritten or removed. A ring that has a note may have been used, and
 // no other note is ever signed for its position. A ring without a note has never been used.
 
-import { accessSync, constants, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import { parseNote, verifyNote } from '../../protocol/base/note.ts'
@@ -13,6 +13,7 @@ import { erasOf } from '../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
+import { mayAccess } from '../system/access.ts'
 import { Problem } from '../system/failure.ts'
 import { createFile, syncDirectory } from '../system/files.ts'
 import { eachKey, generateKey, keyPath, readKey, runningKeyUses, type Keys } from './identity.ts'
@@ -126,7 +127,7 @@ export function readNamedKeys(
     const newest = rings.find((ring) => ring.note && (use !== 'log' || ring.turn === 0))
     const expected = use === 'network' || !newest ? own : join(newest.directory, `${use}.key`)
     // This names the cause if the file cannot be read.
-    if (existsSync(expected) && !isReadable(expected)) readKey(expected)
+    if (existsSync(expected) && !mayAccess(expected, 'read')) readKey(expected)
     const otherwise = use === 'network' ? '' : orRecover
     throw new Problem(
       'key',
@@ -135,7 +136,7 @@ export function readNamedKeys(
     )
   }
   const root = keyPath(directory, 'root')
-  if (isReadable(root) && !isKey(root, member.root)) {
+  if (mayAccess(root, 'read') && !isKey(root, member.root)) {
     throw new Problem(
       'key',
       `${root} is not the root key that the ledger lists; move it away, because the daemon does ` +
@@ -172,7 +173,7 @@ function hasKey({ directory }: Ring, publicKey: string): boolean {
 }
 
 function isKey(path: string, publicKey: string): boolean {
-  const text = isReadable(path) ? readFileSync(path, 'latin1') : ''
+  const text = mayAccess(path, 'read') ? readFileSync(path, 'latin1') : ''
   const seed = fromHex(text.replace(/\r?\n$/, ''))
   return seed?.length === 32 && toHex(keyPairFromSeed(seed).publicKey) === publicKey
 }
@@ -181,13 +182,4 @@ function isSignedBy(text: string, publicKey: string): boolean {
   const note = parseNote(text, { bytesMax: text.length * 4 })
   const name = note.ok && note.value.signatures[0]?.name
   return !!name && verifyNote(note.value, { name, publicKey: fromHex(publicKey)! })
-}
-
-function isReadable(path: string): boolean {
-  try {
-    accessSync(path, constants.R_OK)
-    return true
-  } catch {
-    return false
-  }
 }

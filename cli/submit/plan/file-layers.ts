@@ -1,8 +1,9 @@
 // Decides which single files the tasks of a job share as read-only layers, instead of getting copies.
 
 import { dirname } from 'node:path'
+import { mayAccess } from '../../../node/system/access.ts'
 import { isInside, layersMax } from '../../../protocol/rules/jobs/roots.ts'
-import { mayAccess, statusOf } from '../local-paths.ts'
+import { statusOf } from '../local-paths.ts'
 import type { UsedPath } from '../share/path-uses.ts'
 import { isListed, isUnder, type Draft } from '../share/share-draft.ts'
 import { addDataLayer } from './plan-layers.ts'

@@ -1,8 +1,9 @@
 // Decides which software and which read-only entries of `--share` become layers.
 
+import { mayAccess } from '../../../node/system/access.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { isInside, isMountPoint, layersMax } from '../../../protocol/rules/jobs/roots.ts'
-import { isOwn, mayAccess, resolveLinks, statusOf } from '../local-paths.ts'
+import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
 import { listLayer, type LayerRequest } from '../share/list-layer.ts'
 import { usedPath, type UsedPath } from '../share/path-uses.ts'
 import { addDataset, containsRoot } from '../share/plan-datasets.ts'

@@ -7,9 +7,10 @@
 
 import { dirname } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
+import { mayAccess } from '../../../node/system/access.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
-import { existingParent, isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
+import { existingParent, isOwn, isWorldReadable, statusOf } from '../local-paths.ts'
 import { isGitSettings } from '../secrets/git-settings.ts'
 import { markNamedInputs, markSiblings } from '../share/named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from '../share/path-uses.ts'

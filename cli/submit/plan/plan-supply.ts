@@ -1,11 +1,12 @@
 // [SUPPLY-1] Derives from a job's script and options which of its files are named, and so must be selected.
 
 import { basename, dirname } from 'node:path'
+import { mayAccess } from '../../../node/system/access.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { ownUmask } from '../../base/file-modes.ts'
-import { isOwn, mayAccess, resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
+import { isOwn, resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { usedPath, type UsedPath } from '../share/path-uses.ts'
 import { hasContent, readableEntries } from '../share/select-files.ts'
 import type { Draft, Obstacle, PlanRequest } from '../share/share-draft.ts'

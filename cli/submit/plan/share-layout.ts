@@ -4,6 +4,7 @@
 // that sites of every version can run it.
 
 import { dirname } from 'node:path'
+import { mayAccess } from '../../../node/system/access.ts'
 import {
   ancestorsOf,
   directoriesMax,
@@ -11,7 +12,7 @@ import {
   isMountPoint,
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
-import { mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
+import { resolveLinks, type PassedLink } from '../local-paths.ts'
 import { linksOnTheWay } from '../share/link-texts.ts'
 import type { ListedLayer } from '../share/list-layer.ts'
 import { limitsOfRescan } from '../share/named-inputs.ts'

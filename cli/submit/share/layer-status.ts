@@ -1,7 +1,8 @@
 // [HOST-22] Describes the status of a data layer's entries for the recorder's layers.h.
 
 import { lstatSync } from 'node:fs'
-import { attempt, isOwn, mayAccess } from '../local-paths.ts'
+import { mayAccess } from '../../../node/system/access.ts'
+import { attempt, isOwn } from '../local-paths.ts'
 
 /** Each task gets the list, and its recorder has a limited table of paths. */
 const entriesMax = 200_000

@@ -9,11 +9,12 @@ import {
   entryVersion,
 } from '../../../node/packing/file-version.ts'
 import { activationFiles, mayBeLogin } from '../../../node/packing/private-files.ts'
+import { mayAccess } from '../../../node/system/access.ts'
 import type { SiteLayer } from '../../../protocol/api/site-software.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import { isOwn, mayAccess } from '../local-paths.ts'
+import { isOwn } from '../local-paths.ts'
 import { toilVariables } from '../secrets/worker-files.ts'
 import type { PathRules } from './path-rules.ts'
 import { credentialReason } from './private-paths.ts'

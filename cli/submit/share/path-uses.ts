@@ -2,6 +2,7 @@
 // programs open beside a named one.
 
 import { basename, dirname } from 'node:path'
+import { mayAccess } from '../../../node/system/access.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type {
   NamedPath,
@@ -10,7 +11,7 @@ import type {
   ScannedWrite,
 } from '../../../protocol/scripts/shell/scan-result.ts'
 import { changedBy } from '../../../protocol/scripts/shell/writes/changed-paths.ts'
-import { isLink, mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
+import { isLink, resolveLinks, type PassedLink } from '../local-paths.ts'
 import { readableEntries } from './select-files.ts'
 
 /**

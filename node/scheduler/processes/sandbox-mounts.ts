@@ -1,17 +1,9 @@
 // Builds the mounts of a task's sandbox, as arguments of bubblewrap.
 
-import {
-  accessSync,
-  constants,
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readlinkSync,
-  realpathSync,
-  statSync,
-} from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, normalize, relative, sep } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { mayAccess } from '../../system/access.ts'
 import type { LocalAccount, TaskImage, TaskMount } from '../driver.ts'
 import { unmergedDirectories } from '../system-entry.ts'
 import { nameFiles, type GuestNetwork } from './guest-network.ts'
@@ -182,18 +174,9 @@ function unreadableAncestor(path: string): string | undefined {
   for (const name of relative('/', dirname(path)).split(sep)) {
     here = join(here, name)
     if (!existsSync(here)) return undefined
-    if (!isReadable(here)) return here
+    if (!mayAccess(here, 'read')) return here
   }
   return undefined
-}
-
-function isReadable(directory: string): boolean {
-  try {
-    accessSync(directory, constants.R_OK)
-    return true
-  } catch {
-    return false
-  }
 }
 
 /**
@@ -217,7 +200,7 @@ function isBelow(path: string, directory: string): boolean {
 }
 
 function entriesOf(directory: string, except: readonly string[] = []): string[] {
-  const all = isReadable(directory) ? readdirSync(directory) : []
+  const all = mayAccess(directory, 'read') ? readdirSync(directory) : []
   const names = all.filter((name) => !except.includes(name))
   return names.slice(0, entriesMax).flatMap((name) => {
     const path = join(directory, name)

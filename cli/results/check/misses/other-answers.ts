@@ -1,10 +1,11 @@
 // [MISS-3] Decides whether a change or a test of a path would have had another result at the home.
 
 import { dirname } from 'node:path'
+import { mayAccess } from '../../../../node/system/access.ts'
 import { crossedPaths } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { ancestorsOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { attributeNamesOf } from '../../../base/file-modes.ts'
-import { isOwn, mayAccess, statusOf } from '../../../submit/local-paths.ts'
+import { isOwn, statusOf } from '../../../submit/local-paths.ts'
 import { isHarmless, isUpkeep } from '../../../submit/share/harmless-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import type { TaskView } from './task-view.ts'

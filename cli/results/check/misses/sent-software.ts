@@ -8,6 +8,7 @@ import {
   isLicenseName,
   mustNotLeave,
 } from '../../../../node/packing/private-files.ts'
+import { mayAccess } from '../../../../node/system/access.ts'
 import { containerPrograms } from '../../../../protocol/rules/jobs/container-program.ts'
 import { listingKinds, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
@@ -16,7 +17,7 @@ import {
   withheldDirectory,
 } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
-import { isOwn, mayAccess, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { isHarmless } from '../../../submit/share/harmless-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'

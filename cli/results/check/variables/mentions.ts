@@ -13,8 +13,9 @@ import { parseConstants } from '../../../../node/packing/elf-constants.ts'
 import { readBinary, type ReadBytes } from '../../../../node/packing/elf.ts'
 import { fileVersion } from '../../../../node/packing/file-version.ts'
 import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
+import { mayAccess } from '../../../../node/system/access.ts'
 import { BoundedMap } from '../../../../node/system/bounded-map.ts'
-import { attempt, mayAccess } from '../../../submit/local-paths.ts'
+import { attempt } from '../../../submit/local-paths.ts'
 import { startOfTar } from './tar-start.ts'
 
 /** A larger file is data, unless it is a program or an archive of code. */

@@ -1,10 +1,11 @@
 // [SOFT-2] Repeats a job's module commands with the site's module system, and lists what they load.
 
+import { mayAccess } from '../../../../node/system/access.ts'
 import { repositoryAt } from '../../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { resetsModules } from '../../../../protocol/scripts/script-modules.ts'
 import type { ModuleCall } from '../../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../../base/command.ts'
-import { isOwn, mayAccess, statusOf } from '../../local-paths.ts'
+import { isOwn, statusOf } from '../../local-paths.ts'
 import { isUnder, type Obstacle } from '../../share/share-draft.ts'
 import { realPathOf } from '../file-lookup.ts'
 import {
