@@ -209,8 +209,6 @@ function configurationOf(
     'UPDATE_INTERVAL = 5',
     'SHADOW_QUEUE_UPDATE_INTERVAL = 2',
     'STARTER_UPDATE_INTERVAL = 1',
-    // By default, an abandoned claim or the ad of a deleted slot outlasts the deadline of a test.
-    ...['CLASSAD_LIFETIME', 'MATCH_TIMEOUT', 'UNUSED_CLAIM_TIMEOUT'].map((name) => `${name} = 60`),
     // Probing the machine takes longer than the rest of the startup.
     'RunBenchmarks = FALSE',
     'ENABLE_URL_TRANSFERS = FALSE',
@@ -225,7 +223,9 @@ function configurationOf(
     'NUM_SLOTS_TYPE_1 = 1',
     'SLOT_TYPE_1 = 100%',
     'SLOT_TYPE_1_PARTITIONABLE = TRUE',
-    'START = TRUE',
+    // A schedd that is killed between a claim and its use never releases it. Until its lease ends,
+    // the claim would keep cores from the tests that follow.
+    'START = State =!= "Claimed" || Activity =!= "Idle" || time() - EnteredCurrentActivity < 45',
     'SUSPEND = FALSE',
     'PREEMPT = FALSE',
     'KILL = FALSE',
