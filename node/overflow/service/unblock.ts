@@ -15,6 +15,8 @@ export function openUnblocking(service: Service): () => Promise<void> {
   const { settings, records, log } = service
   const handled = new WeakSet<QueuedJob>()
   const releases = new Map<number, number>()
+  /** The jobs that an administrator holds, with their number of restarts. */
+  const spared = new Map<number, number>()
   return async () => {
     const nodes = parseNodes(await scontrol(settings, 'show', 'node', settings.nodes.join()))
     for (const { name } of nodes.filter(({ needsResume }) => needsResume)) {
@@ -22,24 +24,29 @@ export function openUnblocking(service: Service): () => Promise<void> {
       log(`node ${name}: resumed after Slurm took it out of service`)
     }
     const queued = new Set(service.queue.jobs.map(({ id }) => id))
-    for (const id of releases.keys()) if (!queued.has(id)) releases.delete(id)
+    for (const known of [releases, spared])
+      for (const id of known.keys()) if (!queued.has(id)) known.delete(id)
     const failed = service.queue.jobs.filter(
       (job) =>
         job.hasLaunchFailed &&
         wasMoved(service, job) &&
         !handled.has(job) &&
+        spared.get(job.id) !== job.restarts &&
         (releases.get(job.id) ?? 0) < releasesPerJobMax,
     )
     if (failed.length === 0) return
     const codes = await readReasonCodes(settings, failed)
     for (const job of failed.filter(({ id }) => codes?.has(id) ?? true)) {
       if (service.signal.aborted) return
+      // An administrator's hold keeps the text of the failed launch, and changes only its code.
+      if (codes && codes.get(job.id) !== 'JobHeldUser') {
+        spared.set(job.id, job.restarts)
+        log(`job ${nameOf(job)}: not released, as its reason is ${codes.get(job.id)}`)
+        continue
+      }
       handled.add(job)
       releases.set(job.id, (releases.get(job.id) ?? 0) + 1)
       await service.attempt('unblock a job', async () => {
-        // An administrator's hold keeps the text of the failed launch, and changes only its code.
-        if (codes && codes.get(job.id) !== 'JobHeldUser')
-          return log(`job ${nameOf(job)}: not released, as its reason is ${codes.get(job.id)}`)
         // Its owner may have released and held it since.
         if (!(await readJob(settings, job.id))?.hasLaunchFailed) return
         // The record must last until the controller has saved the release.
@@ -59,16 +66,18 @@ async function readReasonCodes(
   settings: OverflowSettings,
   jobs: readonly QueuedJob[],
 ): Promise<Map<number, string> | undefined> {
-  const argv = ['squeue', '--all', '--local', '--json', `--jobs=${jobs.map(({ id }) => id).join()}`]
   try {
-    const found = JSON.parse(await command(settings, argv)) as {
-      jobs: { job_id: number; state_reason: string }[]
-    }
-    return new Map(found.jobs.map((one) => [one.job_id, one.state_reason]))
+    // This does not contact the controller, whose outage must not look like a lack of JSON.
+    await command(settings, ['squeue', '--json', '--version'])
   } catch (error) {
     if (codeOf(error) !== 'slurm') throw error
     return undefined
   }
+  const argv = ['squeue', '--all', '--local', '--json', `--jobs=${jobs.map(({ id }) => id).join()}`]
+  const found = JSON.parse(await command(settings, argv)) as {
+    jobs: { job_id: number; state_reason: string }[]
+  }
+  return new Map(found.jobs.map((one) => [one.job_id, one.state_reason]))
 }
 
 /** A crash of the service may have lost the record. */
