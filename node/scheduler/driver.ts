@@ -435,7 +435,7 @@ export interface Driver {
   find(tag: string, signal: AbortSignal): Promise<string | undefined>
   /**
    * Returns all of the driver's tasks, with a single scheduler query. Finished tasks are included
-   * until `forget` is called.
+   * until `forget` is called. A tranche is listed whole or not at all.
    */
   query(signal: AbortSignal): Promise<readonly Observation[]>
   /** Returns the latest usage of a running task, if known. Never calls a batch scheduler. */

@@ -181,8 +181,8 @@ class GuestCores {
     const observations: Observation[] = []
     for (const [tag, { submission, note, over }] of this.#tranches) {
       const words = this.#coresMax(submission) < Infinity ? waitingMessage : nextPartMessage
-      const unconfirmed = note.parts.flatMap((part) =>
-        part.localId === undefined && !byTag.has(part.tag) ? part.tasks : [],
+      const unlisted = note.parts.flatMap((part) =>
+        byTag.has(part.tag) || lost.has(part.tag) ? [] : part.tasks,
       )
       for (const part of note.parts) {
         const listed = lost.has(part.tag)
@@ -194,7 +194,7 @@ class GuestCores {
         }
         byTag.delete(part.tag)
       }
-      for (const taskIndex of [...unconfirmed, ...note.waiting]) {
+      for (const taskIndex of [...unlisted, ...note.waiting]) {
         const held = note.held.includes(taskIndex) && { held: true as const }
         observations.push({
           tag,

@@ -1,8 +1,10 @@
-// Reports the tasks of a tranche as lost if the driver's record of it did not survive a restart.
-// Nothing else would end them, because the driver reports only what it knows.
+// Reports a task as lost if the driver's record of it did not survive a restart. Nothing else would
+// end it, because the driver reports only what it knows.
 
+import type { TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HostTask } from '../../../protocol/machine/model/host-records.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Driver, EndedTask, Observation } from '../../scheduler/driver.ts'
 
@@ -20,19 +22,23 @@ export function queryWithForgotten(driver: Driver, tables: Tables): Driver['quer
   const isSubmitted = ({ tranche, state }: HostTask): boolean =>
     (state === 'queued' || state === 'running') &&
     get(tables, 'hostTranches', tranche)?.phase === 'running'
-  const unseen = Map.groupBy(
-    sorted(tables, 'hostTasks').flatMap(([, task]) => (isSubmitted(task) ? task : [])),
-    ({ tranche }): string => tranche,
-  )
-  const lost: Observation[] = []
+  const unseen = new Map(sorted(tables, 'hostTasks').filter(([, task]) => isSubmitted(task)))
+  // Without the record of a tranche's parts, a task may still run under the tag of its part.
+  const isStray = ({ tag, status }: Observation): boolean =>
+    status.kind !== 'ended' && !get(tables, 'hostTranches', tag)
   return async (signal) => {
     const observations = await driver.query(signal)
-    for (const { tag } of unseen.size > 0 ? observations : []) unseen.delete(tag)
-    for (const [tag, tasks] of unseen) {
-      if ((await driver.find(tag, signal)) !== undefined) continue
-      lost.push(...tasks.map(({ task }) => ({ tag, taskIndex: task, status: forgotten })))
-      unseen.delete(tag)
+    if (unseen.size === 0) return observations
+    for (const { tag, taskIndex } of observations)
+      unseen.delete(taskKey(tag as TrancheId, taskIndex))
+    if (observations.some(isStray)) return observations
+    const listed = new Set(observations.map(({ tag }) => tag))
+    const lost: Observation[] = []
+    for (const [tag, tasks] of Map.groupBy(unseen.values(), ({ tranche }) => tranche)) {
+      if (!listed.has(tag) && (await driver.find(tag, signal)) !== undefined) continue
+      for (const { task } of tasks) lost.push({ tag, taskIndex: task, status: forgotten })
     }
-    return [...observations, ...lost.splice(0)]
+    for (const { tag, taskIndex } of lost) unseen.delete(taskKey(tag as TrancheId, taskIndex))
+    return [...observations, ...lost]
   }
 }

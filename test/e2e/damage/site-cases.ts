@@ -59,6 +59,7 @@ const [transient, unread] = ['it exists only during an operation', 'no start rea
 export const withoutCase: Record<string, string> = {
   'keys/root.key.away': unread,
   'embedded/records/*': 'the supervisor writes it like the start record',
+  'embedded/guests/*': 'it needs guests.cores, so tasks.test.ts damages it separately',
   'spool/**': "it is a task's own data",
   'replaced-*/**': unread,
   'start-failure': unread,
