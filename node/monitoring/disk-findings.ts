@@ -4,7 +4,7 @@ import type { Finding } from '../../protocol/api/health.ts'
 import { formatBytes, plural } from '../../protocol/base/units.ts'
 import type { Config } from '../config/config.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { describePublicly } from '../store/damage/damage.ts'
+import { databaseFiles, describePublicly, rebuildSteps } from '../store/damage/damage.ts'
 import type { HealthFacts } from './health-facts.ts'
 
 /** Leaves the administrator of a shared site time to act. */
@@ -59,9 +59,11 @@ function checkDamage({
 }: HealthFacts): Pick<Finding, 'text' | 'todo' | 'count'> | undefined {
   if (!damage[0]) return undefined
   const more = damage.length > 1 ? ` (and ${damage.length - 1} more)` : ''
+  const hasFile = damage.some(({ table }) => table === databaseFiles)
+  const steps = hasFile ? rebuildSteps : "run 'gridnode admin repair'"
   return {
     text: `${describePublicly(damage[0])} is damaged${more}; backups fail until it is repaired`,
-    todo: "keep the existing backups, check the disk, and run 'gridnode admin repair'",
+    todo: `keep the existing backups, check the disk, and ${steps}`,
     count: damage.length,
   }
 }

@@ -226,7 +226,7 @@ async function damageIn(database: string): Promise<Damage | undefined> {
   if (damage) return damage
   const store = await openStore(database, { acceptLostCommits: true })
   try {
-    for (const scan of [ledgerScan(store), ...store.inspection!.scans])
+    for (const scan of [ledgerScan(store), store.inspection!.records])
       damage ??= await firstDamage(scan)
     return damage
   } finally {

@@ -54,8 +54,9 @@ export interface Store {
 type OnDamaged = (key: string) => void
 
 interface Inspection {
-  /** Together they verify the checksums of all records and files. */
-  readonly scans: readonly Scan[]
+  /** These two verify checksums. */
+  readonly records: Scan
+  readonly files: Scan
   readonly damageMet: Listeners<[Damage]>
   /** Whether a resident record was last committed with this value. */
   isCommitted(write: Write): boolean
@@ -228,11 +229,12 @@ function storeOn(
   return {
     scanError: scanError.promise,
     inspection: {
-      scans: [recordScan(database), fileScan(directory)],
+      records: recordScan(database),
+      files: fileScan(directory),
       damageMet,
       purge,
       isCommitted({ table, key, value }) {
-        if (value === undefined) return false
+        if (value === undefined || !isStored(table)) return false
         const stored = storedKey(namespaceOf(table), key)
         return checks.get(stored) === checksumOf(sealRecord(stored, value))
       },

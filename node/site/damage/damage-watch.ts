@@ -11,7 +11,12 @@ import {
   type DamageCheck,
 } from '../../ledger/damage/damage-check.ts'
 import type { Network } from '../../net/interface.ts'
-import { describeDamage, type Damage } from '../../store/damage/damage.ts'
+import {
+  describeDamage,
+  firstDamage,
+  rebuildSteps,
+  type Damage,
+} from '../../store/damage/damage.ts'
 import { positionOf } from '../../store/damage/ledger-check.ts'
 import type { Store } from '../../store/level.ts'
 import { clock, type Timer } from '../../system/clock.ts'
@@ -51,6 +56,8 @@ export class DamageWatch {
   #attempts = 0
   /** Another pass follows a resumed one at once, because files may be damaged during a downtime. */
   #isResumed = false
+  /** Reads cause compactions, and LevelDB may abort in one, so nothing is scanned meanwhile. */
+  #hasDamagedFile = false
 
   constructor(parts: WatchParts) {
     this.#parts = parts
@@ -63,7 +70,7 @@ export class DamageWatch {
     this.#isResumed = saved !== undefined && (saved.scan > 0 || saved.cursor !== '')
     this.#check = openDamageCheck({
       store,
-      scans: store.inspection?.scans ?? [],
+      scans: store.inspection ? [store.inspection.records, store.inspection.files] : [],
       resident({ table, key }) {
         const value = tables.get(table)?.get(key)
         return store.inspection?.isCommitted({ table, key, value }) ? value : undefined
@@ -133,8 +140,10 @@ export class DamageWatch {
       if (this.damage().length > 0 && nowMs >= due.repair) {
         const factor = 2 ** Math.min(this.#attempts++, 16)
         due.repair = nowMs + Math.min(retryMsMax, retryMsMin * factor)
+        await this.#checkFiles()
         await this.#repairKnown([], Math.min(bundlesMax, bundlesMin * factor))
       }
+      if (this.#hasDamagedFile) return void (due.step = due.repair)
       const isOver = nowMs >= due.step && (await this.#check.step())
       if (isOver && this.#isResumed) this.#isResumed = false
       else if (isOver) due.step = nowMs + (this.damage().length > 0 ? minuteMs : dayMs)
@@ -143,6 +152,21 @@ export class DamageWatch {
       this.#parts.logger.error('cannot check the database', { error: messageOf(error) })
       due.step = nowMs + minuteMs
     }
+  }
+
+  /** A rebuild needs every resident record, so they are written again while the daemon has them. */
+  async #checkFiles(): Promise<void> {
+    const { store, tables } = this.#parts
+    const { inspection } = store
+    const damage = inspection && (await firstDamage(inspection.files))
+    if (damage) this.#check.report(damage)
+    if (damage && !this.#hasDamagedFile) {
+      const resident = [...tables].flatMap(([table, records]) =>
+        Array.from(records, ([key, value]) => ({ table, key, value })),
+      )
+      await store.commit(resident.filter((one) => inspection.isCommitted(one)))
+    }
+    this.#hasDamagedFile = damage !== undefined
   }
 
   async #repairKnown(named: readonly string[], bundles: number): ReturnType<DamageCheck['repair']> {
@@ -162,8 +186,9 @@ export class DamageWatch {
   async #repairAll(from: readonly string[]): Promise<RepairResponse> {
     let repaired = 0
     let failures: readonly string[] = []
+    await this.#checkFiles()
     // A repair can expose further damage, so the last round is one that repairs nothing.
-    for (let round = 0; round < roundsMax; round++) {
+    for (let round = 0; round < roundsMax && !this.#hasDamagedFile; round++) {
       this.#check.restart()
       while (!(await this.#check.step())) this.#stopping.signal.throwIfAborted()
       const result = await this.#repairKnown(from, Number.MAX_SAFE_INTEGER)
@@ -193,7 +218,7 @@ function adviceFor(left: readonly Damage[]): string[] {
   const advice = left.map((one) =>
     positionOf(one)
       ? 'name a backup, or an export of this site or the counterparty: gridnode admin repair --from DIR'
-      : 'stop the daemon, and run: gridnode admin repair --rebuild',
+      : rebuildSteps,
   )
   return [...new Set(advice)]
 }

@@ -23,6 +23,10 @@ export type Scan = (
 ) => Promise<{ readonly damage: readonly Damage[]; readonly next: string | undefined }>
 
 export const rebuildAdvice = "check the disk, and run 'gridnode admin repair --rebuild'"
+/** For a running daemon. */
+export const rebuildSteps =
+  'let jobs finish and fetch their results, in case a restore is needed; then stop the daemon, and ' +
+  'run: gridnode admin repair --rebuild'
 export const databaseFiles = 'files'
 export const unknownDamage: Damage = { table: '', key: '' }
 

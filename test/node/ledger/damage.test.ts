@@ -72,7 +72,11 @@ async function without(ctx: Context, ...lost: (readonly [string, string])[]): Pr
 }
 
 async function checked(store: Store): Promise<DamageCheck> {
-  const check = openDamageCheck({ store, scans: store.inspection!.scans, save() {} })
+  const check = openDamageCheck({
+    store,
+    scans: [store.inspection!.records, store.inspection!.files],
+    save() {},
+  })
   for (let isOver = false; !isOver;) isOver = await check.step()
   return check
 }

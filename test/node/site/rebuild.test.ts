@@ -1,6 +1,6 @@
 // Tests damage outside the ledger: what a rebuild refuses to lose, and what the daemon rewrites.
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DamageWatch } from '../../../node/site/damage/damage-watch.ts'
 import { rebuild } from '../../../node/site/damage/rebuild.ts'
@@ -53,20 +53,39 @@ for (const how of ['value', 'zeros'] as const) {
   })
 }
 
+function watchOn(directory: string, store, tables): DamageWatch {
+  const options = { level: 'error', sink: { write() {} }, readable: false, linesPerSecondMax: 1 }
+  const watch = new DamageWatch({ directory, store, tables, logger: createLogger(options) })
+  watch.open()
+  return watch
+}
+
+t(
+  'a file that breaks while it is open is not scanned, and costs no resident record',
+  async (ctx) => {
+    const { directory, database, tables } = await damaged(ctx, 'outbox', () => {})
+    const copy = join(ctx.tmp(), 'db')
+    cpSync(database, copy, { recursive: true })
+    await harm(copy, ['outbox', '300'], 'block')
+    const store = await openStore(database)
+    for (const name of await tableFiles(copy))
+      writeFileSync(join(database, name), readFileSync(join(copy, name)), { flag: 'r+' })
+    const watch = watchOn(directory, store, tables)
+    const { damaged: found, advice } = await watch.repair([])
+    await watch.stop().then(() => store.close())
+    assert.match(`${found}; ${advice}`, /^the database file \d+\.ldb; let jobs finish.* --rebuild$/)
+    await rebuild(directory, { discard: false })
+    assert.equal((await outboxOf(database)).length, 400)
+  },
+)
+
 t('a resident record is rewritten from memory, unless it differs from the commit', async (ctx) => {
   const { directory, database, tables } = await damaged(ctx, 'outbox', (block) => {
     block[block.indexOf(sha256Hex('300').slice(20, 26))]! ^= 1
   })
   const store = await openStore(database)
-  const logger = createLogger({
-    level: 'error',
-    sink: { write() {} },
-    readable: false,
-    linesPerSecondMax: 1,
-  })
-  const watch = new DamageWatch({ directory, store, tables, logger })
+  const watch = watchOn(directory, store, tables)
   ctx.after(() => watch.stop().then(() => store.close()))
-  watch.open()
   tables.get('outbox')!.set('300', 'uncommitted')
   assert.equal((await watch.repair([])).damaged, ['the record "300" of outbox'])
   tables.get('outbox')!.set('300', sha256Hex('300'))
