@@ -15,7 +15,7 @@ import type { PaymentRecord } from '../model/trust-records.ts'
 export type Offer = Extract<Proposal, { readonly kind: 'settle' }> & { readonly sid: Sid }
 type Tables = View<CoreTables>
 
-/** A repeated `settle --agree` finds its payment by a scan, so the latest ones stay in memory. */
+/** Payments are archived in bulk, because a repeated `settle --agree` can only scan resident ones. */
 const residentMax = 1_000
 
 const keyOf = (peer: SiteName, reference: string): string => `${peer}/${undated(reference)}`
