@@ -205,6 +205,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/version.ts',
     'node/system/bounded-map.ts',
+    'node/system/access.ts',
     'node/system/checked-json.ts',
     'node/system/write-all.ts',
     'node/system/local-zone.ts',

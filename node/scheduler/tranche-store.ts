@@ -9,7 +9,7 @@ import { checkedJson, parseChecked } from '../system/checked-json.ts'
 import { Problem } from '../system/failure.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
-import type { Submission } from './driver.ts'
+import type { EndedTask, Submission } from './driver.ts'
 import { withHeldVariables } from './system-entry.ts'
 
 export interface StoredTranche<Note> {
@@ -24,6 +24,16 @@ export interface TrancheStore<Note> {
   load(): StoredTranche<Note>[]
   save(tranche: StoredTranche<Note>): void
   remove(tag: string): void
+}
+
+/** The status of a task whose record is lost. */
+export const forgotten: EndedTask = {
+  kind: 'ended',
+  how: 'lost',
+  exitCode: 0,
+  words: "the host has lost its scheduler driver's record of the task",
+  startedEpochMs: 0,
+  endedEpochMs: 0,
 }
 
 const tagPattern = /^[0-9a-f]{16}$/

@@ -16,11 +16,10 @@ import type {
   Submission,
   SubmitRefusal,
 } from '../../scheduler/driver.ts'
-import { trancheStore, type TrancheStore } from '../../scheduler/tranche-store.ts'
+import { forgotten, trancheStore, type TrancheStore } from '../../scheduler/tranche-store.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
-import { forgotten } from '../watch/forgotten-tasks.ts'
 import {
   among,
   half,

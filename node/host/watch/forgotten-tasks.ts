@@ -6,16 +6,8 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HostTask } from '../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get, sorted } from '../../loop/tables.ts'
-import type { Driver, EndedTask, Observation } from '../../scheduler/driver.ts'
-
-export const forgotten: EndedTask = {
-  kind: 'ended',
-  how: 'lost',
-  exitCode: 0,
-  words: "the host has lost its scheduler driver's record of the task",
-  startedEpochMs: 0,
-  endedEpochMs: 0,
-}
+import type { Driver, Observation } from '../../scheduler/driver.ts'
+import { forgotten } from '../../scheduler/tranche-store.ts'
 
 /** Returns a query that adds those tasks. */
 export function queryWithForgotten(driver: Driver, tables: Tables): Driver['query'] {

@@ -8,10 +8,11 @@ import { init } from '../../../node/site/enroll.ts'
 import { tableFiles } from '../../../node/store/damage/table-check.ts'
 import { openUnchecked } from '../../../node/store/database.ts'
 import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
-import { openStore } from '../../../node/store/level.ts'
+import { openStore, type Store } from '../../../node/store/level.ts'
 import { sealRecord } from '../../../node/store/sealed-record.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { harm, type Harm } from '../store/bit-flips.ts'
 import { listen } from './sponsor.ts'
@@ -53,8 +54,13 @@ for (const how of ['value', 'zeros'] as const) {
   })
 }
 
-function watchOn(directory: string, store, tables): DamageWatch {
-  const options = { level: 'error', sink: { write() {} }, readable: false, linesPerSecondMax: 1 }
+function watchOn(directory: string, store: Store, tables: Tables): DamageWatch {
+  const options = {
+    level: 'error',
+    sink: { write() {} },
+    readable: false,
+    linesPerSecondMax: 1,
+  } as const
   const watch = new DamageWatch({ directory, store, tables, logger: createLogger(options) })
   watch.open()
   return watch
@@ -73,7 +79,10 @@ t(
     const watch = watchOn(directory, store, tables)
     const { damaged: found, advice } = await watch.repair([])
     await watch.stop().then(() => store.close())
-    assert.match(`${found}; ${advice}`, /^the database file \d+\.ldb; let jobs finish.* --rebuild$/)
+    assert.match(
+      `${found.join()}; ${advice.join()}`,
+      /^the database file \d+\.ldb; let jobs finish.* --rebuild$/,
+    )
     await rebuild(directory, { discard: false })
     assert.equal((await outboxOf(database)).length, 400)
   },

@@ -522,10 +522,10 @@ t(
     const released = [await fail(), await fail('fixed')]
     // Slurm would let root, like an operator, end the hold of its own job.
     const held = [await fail(), await fail('fixed'), await fail('job', '')]
-    const [moved, other] = [[...released, ...held], await fail()]
+    const [moved, other] = [[...released, ...held].join(), await fail()]
     await sh(`scontrol release ${moved},${other}`)
     await eventually(async () => (await jobs()).filter((one) => one.hasLaunchFailed).length === 6)
-    await sh(`scontrol update job ${moved} Comm='gridnode: returned'; scontrol hold ${held}`)
+    await sh(`scontrol update job ${moved} Comm='gridnode: returned'; scontrol hold ${held.join()}`)
     start()
     const outcomes = [
       ...released.map((id) => `${id}: released`),
