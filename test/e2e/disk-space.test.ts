@@ -73,6 +73,8 @@ t(
     await succeeds(home, job)
     await eventually(async () => !(await warns(host, 'quota')))
 
+    // The task's directory is removed after the job has ended, and tmpfs cannot shrink below its use.
+    await eventually(() => other.usedMib() < 60)
     other.resize(60)
     const script = '#!/bin/sh\nhead -c 30000000 /dev/zero >out\n'
     await submit(home, { script, options: { place: 'remote' } })
