@@ -81,7 +81,7 @@ export async function loseAndRestore(site: Terminal, member: Member): Promise<vo
   await site.run('root', 'systemctl stop gridnode && umount --lazy /srv/gridnode')
   await site.run('root', `${mountDisk} && chown gridnode /srv/gridnode`)
   assert.match(
-    await site.follow('Restore a backup'),
+    await site.follow('A new epoch'),
     /b\.example is now in epoch 2[^]*still uses \/etc\/gridnode/,
   )
   await eventually(async () => (await pairOf(site))?.balance === owed, {
@@ -182,7 +182,11 @@ export async function followTheRest(site: Terminal): Promise<void> {
     (await site.attempt('ada', 'gridnode submit -- true')).err,
     /chmod go\+rX \/srv\/gridnode\/job-defaults/,
   )
-  assert.match(await site.follow('Leave quarantine'), /b\.example is now in epoch 3/)
+  const recover = 'runuser -u gridnode -- gridnode billing ledger recover --dir /srv/gridnode'
+  await site.run('root', 'systemctl stop gridnode')
+  const recovered = await site.run('root', `${recover} --root-key - </media/usb/root.key`)
+  assert.match(recovered, /b\.example is now in epoch 3/)
+  await site.run('root', 'systemctl start gridnode')
   // The restart has made both readable.
   assert.match(await site.run('ada', `gridnode status --json $(${submit})`), /walltime\w*": 420/)
   await site.follow('Monitoring')

@@ -33,7 +33,7 @@ export function backUp({ backups, world }: Federation, machine: Machine): void {
   backups.set(machine, { epochMs: world.time.now(), copy: machine.disk.copy() })
 }
 
-/** Follows "Restore a backup" in docs/admin/, on the same machine or on a new one. */
+/** Follows "A new epoch" in docs/admin/, on the same machine or on a new one. */
 export function restore(federation: Federation, machine: Machine): void {
   const { backups, expiring, random } = federation
   if (!backups.has(machine)) backUp(federation, machine)
