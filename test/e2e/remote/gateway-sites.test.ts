@@ -3,6 +3,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { checkedJson, parseChecked } from '../../../node/system/checked-json.ts'
 import type { HealthResponse } from '../../../protocol/api/health.ts'
 import type { JobSummary, OfferRow } from '../../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../../protocol/api/site.ts'
@@ -184,7 +185,8 @@ t(
     // This is the state of a gateway site that has crashed before it received the job's id.
     const [tranche] = readTranches(gateway, job)
     assert.match(tranche!.text, /,"job":"\w+"/)
-    writeFileSync(tranche!.path, tranche!.text.replace(/,"job":"\w+"/, ''))
+    const text = JSON.stringify(parseChecked(tranche!.text)).replace(/,"job":"\w+"/, '')
+    writeFileSync(tranche!.path, checkedJson(JSON.parse(text) as object))
     await gateway.start()
     await eventually(async () => (await findingOf(gateway, 'federation'))?.includes('b.example'), {
       what: 'health reports the outage',
