@@ -78,9 +78,13 @@ t(
     const before = entriesIn(state)
     const endMs = performance.now() + minutes * 60_000
     const repeat = async (intervalMs: number, work: (turn: number) => Promise<void>) => {
-      for (let turn = 0; performance.now() < endMs; turn++)
+      for (let turn = 0; performance.now() < endMs && !ctx.signal.aborted; turn++)
         await Promise.all([work(turn), pause(intervalMs)])
     }
+    ctx.after(() => {
+      for (const site of sites.filter((one) => !one.running()))
+        console.log(`${site.name} is down: ${site.crash()}\n${site.log().slice(-4_000)}`)
+    })
     const samples: Record<string, number>[] = []
     let jobs = 0
     await Promise.all([
