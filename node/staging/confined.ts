@@ -5,6 +5,7 @@
 // Invariant: only `openRoot` and `openFollowing` follow links. A caller of `openFollowing`
 // must use the result only through `reopenWithin`.
 
+import type { Stats } from 'node:fs'
 import { constants, mkdir, open, unlink, type FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
@@ -73,11 +74,22 @@ export async function reopenWithin(
   const [top, path] = [await realPathOf(root), await realPathOf(target)]
   if (!isInside(path, top)) return undefined
   const names = path === top ? [] : relative(top, path).split('/')
-  const found = await (names.length > 0 ? openNested(root, names) : reopenDirectory(root))
-  const [one, other] = [await found.stat(), await target.stat()]
-  if (one.dev === other.dev && one.ino === other.ino) return found
+  const { dev, ino } = await target.stat()
+  const opening = names.length > 0 ? openNested(root, names) : reopenDirectory(root)
+  const { found, stats } = await withStats(await opening)
+  if (stats.dev === dev && stats.ino === ino) return found
   await found.close()
   return undefined
+}
+
+/** Closes the handle on an error, because Node ends the process if it collects an open one. */
+export async function withStats(found: FileHandle): Promise<{ found: FileHandle; stats: Stats }> {
+  try {
+    return { found, stats: await found.stat() }
+  } catch (error) {
+    await found.close()
+    throw error
+  }
 }
 
 function reopenDirectory(directory: FileHandle): Promise<FileHandle> {

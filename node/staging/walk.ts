@@ -13,7 +13,15 @@ import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
-import { below, openAny, openFollowing, pathOf, realPathOf, reopenWithin } from './confined.ts'
+import {
+  below,
+  openAny,
+  openFollowing,
+  pathOf,
+  realPathOf,
+  reopenWithin,
+  withStats,
+} from './confined.ts'
 import { callsOf } from './file-calls.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
@@ -175,14 +183,11 @@ async function resolve(
   path: string,
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
   const { walk } = state
-  let found: FileHandle | undefined
   let [isLink, isPreserved] = [false, false]
   try {
-    found = await openAny(directory, name)
-    const stats = await found.stat()
-    if (!stats.isSymbolicLink()) return { found, stats }
-    await found.close()
-    found = undefined
+    const entry = await withStats(await openAny(directory, name))
+    if (!entry.stats.isSymbolicLink()) return entry
+    await entry.found.close()
     isLink = true
     const [calls, link] = [callsOf(directory), below(directory, name)]
     const content = await calls.readlink(link)
@@ -190,8 +195,8 @@ async function resolve(
     if (isPreserved) state.preserved.add(path)
     isPreserved ||= isLinked(path, state.preserved)
     await using target = await openFollowing(directory, name)
-    found = await reopenWithin(walk.root, target)
-    if (found) return { found, stats: await found.stat() }
+    const inside = await reopenWithin(walk.root, target)
+    if (inside) return await withStats(inside)
     const real = await realPathOf(target)
     const problem = `is a symbolic link that points outside the directory (to ${quoted(real)})`
     const isSelected = walk.takes(path, 'file') || walk.takes(path, 'directory')
@@ -204,9 +209,8 @@ async function resolve(
     else if (walk.takes(path, 'file') && !isPreserved)
       walk.problem({ path, reason: 'link', problem })
   }
-  await found?.close()
-  found = isPreserved ? await walk.follow?.(path) : undefined
-  return found && { found, stats: await found.stat() }
+  const followed = isPreserved ? await walk.follow?.(path) : undefined
+  return followed && withStats(followed)
 }
 
 function countEntry(state: State): void {

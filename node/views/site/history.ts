@@ -183,7 +183,8 @@ export function openHistory(parts: {
 }
 
 async function openRows(path: string): Promise<{ file: FileHandle; rows: Map<string, number> }> {
-  const file = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600)
+  await using onError = new AsyncDisposableStack()
+  const file = onError.use(await open(path, constants.O_RDWR | constants.O_CREAT, 0o600))
   const rows = new Map<string, number>()
   for (let row = 0; row < rowsMax; row++) {
     const name = Buffer.alloc(nameBytes)
@@ -192,6 +193,7 @@ async function openRows(path: string): Promise<{ file: FileHandle; rows: Map<str
     const site = name.toString('latin1').replace(/\0+$/, '')
     if (site !== '') rows.set(site, row)
   }
+  onError.move()
   return { file, rows }
 }
 
