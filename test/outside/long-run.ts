@@ -82,8 +82,11 @@ t(
         await Promise.all([work(turn), pause(intervalMs)])
     }
     ctx.after(() => {
-      for (const site of sites.filter((one) => !one.running()))
-        console.log(`${site.name} is down: ${site.crash()}\n${site.log().slice(-4_000)}`)
+      for (const site of sites) {
+        const lines = site.log().split('\n')
+        const unusual = lines.filter((line) => !line.includes('"level":"info"')).slice(-40)
+        console.log([`${site.name}: ${site.crash() ?? 'running'}`, ...unusual].join('\n'))
+      }
     })
     const samples: Record<string, number>[] = []
     let jobs = 0
