@@ -1,9 +1,8 @@
 // Decides how a request identifies its user at a shared site. The administrator uses admin.sock,
 // and other users sign the request. At a site without a shared socket neither is needed.
 
-import { existsSync } from 'node:fs'
+import { accessSync, constants, existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { mayAccess } from '../../node/system/access.ts'
 import type { Terminal } from './terminal.ts'
 
 /** Returns the value of the header `x-gridnode-caller` for a method and URL. */
@@ -29,7 +28,12 @@ export function identification(
   // A submitted job carries its own signature.
   if (!personalRoutes.test(path) || `${method} ${path}` === 'POST /v1/jobs') return 'none'
   if (!isSharedSite(directory)) return 'none'
-  return mayAccess(join(directory, 'admin.sock'), 'write') ? 'admin' : 'signature'
+  try {
+    accessSync(join(directory, 'admin.sock'), constants.W_OK)
+    return 'admin'
+  } catch {
+    return 'signature'
+  }
 }
 
 /** Loads the signature code on first use. */
