@@ -14,6 +14,7 @@ import { readDescendants, readProcess } from '../processes/process-table.ts'
 import { sandboxHome } from '../processes/sandbox-writes.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
+import { isFirst } from '../processes/task-processes.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { systemPrefix } from '../system-entry.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -128,10 +129,7 @@ function isRunning({ status, pid }: Task): boolean {
   return status.kind === 'running' && pid !== undefined
 }
 
-/**
- * Waits for a process of the task to appear in its sandbox. The first processes may still be
- * outside.
- */
+/** Waits until the task's sandbox is complete. */
 async function insideOf(task: Task, signal: AbortSignal): Promise<number | undefined> {
   const untilMs = clock.monotonicMs() + sandboxStartTimeoutMs
   while (isRunning(task)) {
@@ -142,8 +140,11 @@ async function insideOf(task: Task, signal: AbortSignal): Promise<number | undef
   return undefined
 }
 
-/** Returns the task's oldest process that is in a different PID namespace than the daemon. */
-function firstInside(supervisor: number): number | undefined {
+/**
+ * Returns the init process of the task's sandbox. Until bubblewrap has started that program, its
+ * namespaces still have the host's files.
+ */
+export function firstInside(supervisor: number): number | undefined {
   const own = namespaceOf(process.pid)
   const inside = readDescendants(supervisor)
     .filter((pid) => {
@@ -152,8 +153,8 @@ function firstInside(supervisor: number): number | undefined {
     })
     .flatMap((pid) => readProcess(pid) ?? [])
     .sort((a, b) => a.born - b.born || a.pid - b.pid)
-  // The oldest process waits for the command. Both are in the required namespaces.
-  return inside[0]?.pid
+  const pid = inside[0]?.pid
+  return pid !== undefined && isFirst(pid) ? pid : undefined
 }
 
 function namespaceOf(pid: number, kind = 'pid'): string | undefined {

@@ -69,7 +69,7 @@ function catchesTerm(pid: number): boolean {
 }
 
 /** Returns whether the process is the init process of a sandbox. */
-function isFirst(pid: number): boolean {
+export function isFirst(pid: number): boolean {
   return commandOf(pid).split('\0')[3] === firstProcess
 }
 
