@@ -9,12 +9,14 @@ import { mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
+import { messageOf } from '../../system/failure.ts'
 import type { Submission } from '../driver.ts'
 import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import { copyInputs } from '../processes/input-check.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
 import { ageMs } from '../processes/process-table.ts'
+import type { Sandboxed } from '../processes/sandbox-mounts.ts'
 import {
   sandboxArguments,
   streamArguments,
@@ -306,11 +308,19 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
     directory: launcher.namesDirectory,
   }
   const task = { directory, seenAt, account, readOnly, roots, home, image, guest }
-  const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
-  argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
-  const wrapper = shellText(argv, directory)
+  const wrapper = shellText(wrapperArguments(sandbox, task), directory)
   launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
   return wrapper
+}
+
+/** [FAIL-10] An error of the file system fails the start of the task, as one of bubblewrap does. */
+function wrapperArguments(sandbox: SandboxOptions, task: Sandboxed): string[] {
+  try {
+    const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
+    return argv.toSpliced(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
+  } catch (error) {
+    return ['/bin/sh', '-c', 'printf "%s\\n" "$0" >&2; exit 1', messageOf(error)]
+  }
 }
 
 function copyCommandOf({ inputTree, hasLargeInputs, account }: Submission): string | undefined {

@@ -5,7 +5,7 @@ import { existsSync, lstatSync, readdirSync, realpathSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { isInside, systemDirectoryNames } from '../../../protocol/rules/jobs/roots.ts'
 import { clock } from '../../system/clock.ts'
-import { codeOf } from '../../system/failure.ts'
+import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import { resolved } from './mount-aliases.ts'
 
 export interface ViewOptions {
@@ -60,7 +60,7 @@ export function hostView(
     .map((source) => ({ source, path: resolved(source, ['/tmp', ...hidden]) }))
     .filter(({ path }) => path !== '/etc/resolv.conf')
   // A shown path may contain the data directory or a backup, under any name.
-  const real = own.map((one) => realpathSync(one))
+  const real = realPathsOf(own)
   const covered = shown.flatMap(({ source, path }) => {
     const outer = realpathSync(source)
     return real.flatMap((one) =>
@@ -75,6 +75,17 @@ export function hostView(
 
 export function daemonPaths({ hide, hideNow }: ViewOptions): string[] {
   return [...hide, ...(hideNow?.() ?? [])].filter((path) => existsSync(path))
+}
+
+/** Omits a path that has just been deleted, as old backups are. */
+export function realPathsOf(paths: readonly string[]): string[] {
+  return paths.flatMap((path) => {
+    try {
+      return realpathSync(path)
+    } catch (error) {
+      return ignoreAbsent(error) ?? []
+    }
+  })
 }
 
 /** /home may be a link into /usr. */

@@ -9,7 +9,6 @@
 // Only options of bubblewrap 0.4.0 are used. bubblewrap creates directories with mode 0755, and
 // must start with SIGTERM ignored, because that signal is meant for the task (signal-shield.ts).
 
-import { realpathSync } from 'node:fs'
 import { normalize } from 'node:path'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { messageOf } from '../../system/failure.ts'
@@ -20,7 +19,7 @@ import { changeRootArguments } from './image-entry.ts'
 import { aliasError, inputLinkError } from './mount-aliases.ts'
 import { taskMounts } from './root-mounts.ts'
 import { sandboxMounts, type Sandboxed } from './sandbox-mounts.ts'
-import { daemonPaths, outsideSoftware, type ViewOptions } from './sandbox-view.ts'
+import { daemonPaths, outsideSoftware, realPathsOf, type ViewOptions } from './sandbox-view.ts'
 import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
@@ -154,7 +153,7 @@ export function checkReadOnly(
   options: SandboxOptions,
   readOnly: readonly string[],
 ): string | undefined {
-  const hidden = daemonPaths(options).map((path) => realpathSync(path))
+  const hidden = realPathsOf(daemonPaths(options))
   const exposing = readOnly.find((one) => hidden.some((path) => isInside(path, one)))
   return exposing && `cannot show ${exposing} to a task: it contains files of the daemon`
 }

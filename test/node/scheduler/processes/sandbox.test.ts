@@ -20,6 +20,7 @@ import { createServer } from 'node:net'
 import { basename, dirname, join } from 'node:path'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
+import { hostView } from '../../../../node/scheduler/processes/sandbox-view.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { driverSuite } from '../../../suites/driver.ts'
@@ -40,7 +41,12 @@ interface Bench {
   taskDirectory(): string
 }
 
-function bench(ctx: Context, root = ctx.tmp(), show: readonly string[] = []): Bench {
+function bench(
+  ctx: Context,
+  root = ctx.tmp(),
+  show: readonly string[] = [],
+  hideNow = (): string[] => [],
+): Bench {
   const works = spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
   if (!works && process.env['CI'] === undefined) ctx.skip('bubblewrap does not work here')
   assert.ok(works, 'bubblewrap works here')
@@ -58,7 +64,7 @@ function bench(ctx: Context, root = ctx.tmp(), show: readonly string[] = []): Be
         speedPermille: 1_000,
         graceSeconds: 300,
         sampleMs: 20,
-        sandbox: { kind: 'bubblewrap', hide: [state], show, network: true },
+        sandbox: { kind: 'bubblewrap', hide: [state], hideNow, show, network: true },
       })
       await driver.start()
       return driver
@@ -108,6 +114,33 @@ t('exposes the paths that the site configures, including below /tmp', async (ctx
   const script = `cat ${software}/version; echo >/tmp/own && ls /tmp/own; test -w ${software}`
   const { ended, stdout } = await ran(ctx, rig, script)
   assert.equal([stdout, ended.exitCode], ['7\n/tmp/own\n', 1])
+})
+
+t('a backup may be deleted while the mounts are chosen', (ctx) => {
+  const backup = ctx.tmp()
+  const options = {
+    hide: [backup],
+    // This is read between the two looks at the hidden paths.
+    get show() {
+      rmSync(backup, { recursive: true, force: true })
+      return []
+    },
+  }
+  assert.equal(hostView(options, {}).covered, [])
+})
+
+t('[FAIL-10] an error while the mounts are chosen fails only the start of a task', async (ctx) => {
+  let isBroken = false
+  const rig = bench(ctx, ctx.tmp(), [], () => {
+    if (isBroken) throw new Error('ESTALE: stale file handle')
+    return []
+  })
+  const open = () => rig.open().finally(() => (isBroken = true))
+  const { ended, stdout } = await ran(ctx, { ...rig, open }, 'echo ran')
+  assert.equal(
+    [stdout, ended.isSetupFailure, ended.words],
+    ['ESTALE: stale file handle\n', true, 'cannot start the sandbox: ESTALE: stale file handle'],
+  )
 })
 
 /** Runs a script to completion as one task. */
