@@ -3,6 +3,7 @@
 import { existsSync, opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { minuteMs } from '../../protocol/base/units.ts'
 import { loginsDirectory } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -18,6 +19,18 @@ export function prune(directory: string, max: number): string[] {
   const oldest = aged.slice(0, names.length - max * 0.9).map(({ name }) => name)
   for (const name of oldest) rmSync(join(directory, name), { force: true, recursive: true })
   return oldest
+}
+
+const prunePeriodMs = 10 * minuteMs
+
+/**
+ * Call this before adding an entry. It prunes only before the directory's first change in each
+ * period, because listing it every time would make each job cost as much as all before it.
+ */
+export function makeRoom(directory: string, max: number): string[] {
+  const changed = statSync(directory, { throwIfNoEntry: false })
+  const periodOf = (epochMs: number): number => Math.floor(epochMs / prunePeriodMs)
+  return changed && periodOf(changed.mtimeMs) !== periodOf(Date.now()) ? prune(directory, max) : []
 }
 
 export function stateDirectory(

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Context } from './command.ts'
 import { replaceThrough, uniqueSuffix } from './shared-files.ts'
-import { prune, stateDirectory } from './state-directory.ts'
+import { makeRoom, stateDirectory } from './state-directory.ts'
 
 export interface Table<Value> {
   keys(): string[]
@@ -56,12 +56,11 @@ export function openTable<Value>(
     put(key, value) {
       create()
       mkdirSync(parts, { recursive: true, mode: 0o700 })
+      if (max < Infinity) makeRoom(own, max)
       replaceThrough(
         { path: pathOf(key), part: join(parts, uniqueSuffix()), isSynced },
         withChecksum(serialize(value)),
       )
-      // Listing the directory every time would slow down a stream of submissions.
-      if (max < Infinity && key.endsWith('00')) prune(own, max)
     },
     remove: (key) => rmSync(pathOf(key), { force: true }),
   }

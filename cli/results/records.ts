@@ -36,7 +36,7 @@ import {
   revalidateAbsence,
   uniqueSuffix,
 } from '../base/shared-files.ts'
-import { prune, stateDirectory } from '../base/state-directory.ts'
+import { makeRoom, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { attempt } from '../submit/local-paths.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
@@ -320,12 +320,10 @@ export function openRecords(terminal: Terminal): Records {
       // [COMMIT-6] A job that runs in place needs no record for its results.
       const isSynced = record.inPlace !== 'always'
       if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)), isSynced)
-      write(join(whole ? completeDirectory : openDirectory, job), checkedJson(record), isSynced)
-      if (!whole) return
-      remove(job)
-      // Listing the directory every time would make each job cost as much as all before it.
-      for (const old of job.endsWith('00') ? prune(completeDirectory, recordsMax) : [])
+      for (const old of whole ? makeRoom(completeDirectory, recordsMax) : [])
         rmSync(join(appendDirectory, old), { force: true, recursive: true })
+      write(join(whole ? completeDirectory : openDirectory, job), checkedJson(record), isSynced)
+      if (whole) remove(job)
     },
     // A file of their own, because another process may already be updating the record.
     addNumbers({ job, number, firstTaskNumber }) {
@@ -370,7 +368,7 @@ export function openRecords(terminal: Terminal): Records {
     addNotes(job, text) {
       const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size
-      if (size === undefined) prune(notesDirectory, recordsMax)
+      if (size === undefined) makeRoom(notesDirectory, recordsMax)
       if ((size ?? 0) < notesBytesMax) appendFileSync(file, text, { mode: 0o600 })
     },
     takeNotes(jobs) {

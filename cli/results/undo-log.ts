@@ -5,6 +5,7 @@
 import {
   constants,
   copyFileSync,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -20,7 +21,7 @@ import { dayMs } from '../../protocol/base/units.ts'
 import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { failure } from '../base/failure.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
-import { prune, stateDirectory } from '../base/state-directory.ts'
+import { makeRoom, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { TaskSource } from './download-results.ts'
@@ -63,9 +64,8 @@ export function openUndoLog(
   revalidate([file])
   const all = new Map(readEntries(file).map((one) => [one.path, one]))
   const store = (): void => {
-    const isNew = mkdirSync(directory, { recursive: true, mode: 0o700 })
-    // Listing the directory every time would make each job cost as much as all before it.
-    if (isNew && job.endsWith('00')) prune(dirname(directory), jobsMax)
+    if (!existsSync(directory)) makeRoom(dirname(directory), jobsMax)
+    mkdirSync(directory, { recursive: true, mode: 0o700 })
     replaceThrough(
       { path: file, part: `${file}.part` },
       checkedJson(Object.fromEntries([...all.values()].entries())),

@@ -10,7 +10,7 @@ import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import { optionSpellings } from '../../protocol/scripts/options/option-table.ts'
 import type { Arguments } from '../base/arguments.ts'
-import { prune, stateDirectory } from '../base/state-directory.ts'
+import { makeRoom, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import type { PreparedJob } from './prepared-job.ts'
 import type { ScriptSource, ScriptText } from './script-text.ts'
@@ -66,9 +66,8 @@ export function recordSubmission(
   try {
     const directory = stateDirectory(terminal, 'submissions')
     mkdirSync(directory, { recursive: true, mode: 0o700 })
+    makeRoom(directory, recordsMax)
     writeFileSync(join(directory, job), checkedJson(record), { mode: 0o600 })
-    // Listing the directory every time would slow down a stream of submissions.
-    if (job.endsWith('00')) prune(directory, recordsMax)
   } catch {
     // The job has been submitted. Without a record, `resubmit` reports that it uses the site's copy.
   }
