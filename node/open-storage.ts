@@ -3,7 +3,6 @@
 
 import { join, resolve } from 'node:path'
 import type { Tables } from '../protocol/base/tables.ts'
-import { minuteMs } from '../protocol/base/units.ts'
 import { notBeforeExport } from '../protocol/machine/ledger/export-moment.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
@@ -28,10 +27,10 @@ import {
   snapshotsDirectory,
   type SnapshotFiles,
 } from './store/snapshot-files.ts'
-import { addon } from './system/addon.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
+import { releaseMemoryRegularly } from './system/release-memory.ts'
 import { watchClock, type ClockWatch } from './time/clock-watch.ts'
 
 export interface StorageParts {
@@ -76,11 +75,7 @@ export function openStorage(
         ?.purge()
         .catch((error: unknown) => logger.warn('cannot purge ended jobs', { error: String(error) }))
     opened.add(clock.every(purgeIntervalMs, purge), (timer) => timer.stop())
-    // Every thread that has filled the database's write buffer would keep that much memory.
-    opened.add(
-      clock.every(minuteMs, () => addon()?.trim()),
-      (timer) => timer.stop(),
-    )
+    opened.add(releaseMemoryRegularly(), (timer) => timer.stop())
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     const named = get(tables, 'ledgerMembers', config.site.name)

@@ -1,0 +1,32 @@
+// Keeps the resident memory of the daemon close to what it uses.
+
+import { getHeapSpaceStatistics } from 'node:v8'
+import { measureMemory } from 'node:vm'
+import { minuteMs } from '../../protocol/base/units.ts'
+import { addon } from './addon.ts'
+import { clock, type Timer } from './clock.ts'
+
+/**
+ * V8 lets the old generation grow to four times its live size before it collects, which can take
+ * hours. Until then, the dead objects also hold their native memory, which is as much again.
+ */
+const growthMax = 1.2
+
+function oldBytes(): number {
+  return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space')!.space_used_size
+}
+
+export function releaseMemoryRegularly(): Timer {
+  let liveBytes = oldBytes()
+  const release = async (): Promise<void> => {
+    liveBytes = Math.min(liveBytes, oldBytes())
+    if (oldBytes() > liveBytes * growthMax) {
+      // This collects incrementally. A V8 flag would invalidate the compile cache.
+      await measureMemory({ execution: 'eager' })
+      liveBytes = oldBytes()
+    }
+    // Every thread that has filled the database's write buffer would keep that much memory.
+    addon()?.trim()
+  }
+  return clock.every(minuteMs, () => void release())
+}
