@@ -63,10 +63,12 @@ export function openObserver(self: SiteName, starts: Observations['starts']): Ob
     kind !== 'key' &&
     at > lastDate(self, to) &&
     (kind !== 'contract' || at !== lastDate(to, self) - offerLagMs)
-  const noteHeads = ({ heads, e }: StatementOf<'heads'>, index: number): void => {
+  const noteHeads = ({ heads, e }: StatementOf<'heads'>, index: number, isSound: boolean): void => {
     for (const { origin, size, root } of heads) {
-      if (origin !== decisionOrigin) headsSaid.push({ index, origin, size, root })
-      else if (e === epoch) recordedDecisions.set(`${root} ${size}`, { number: size, id: root })
+      // A missing decision can make the statements that record it unsound.
+      if (origin === decisionOrigin && e === epoch)
+        recordedDecisions.set(`${root} ${size}`, { number: size, id: root })
+      if (origin !== decisionOrigin && isSound) headsSaid.push({ index, origin, size, root })
     }
     if (headsSaid.length > 2 * recordedHeadsMax) headsSaid = headsSaid.slice(-recordedHeadsMax)
   }
@@ -74,13 +76,14 @@ export function openObserver(self: SiteName, starts: Observations['starts']): Ob
     entry({ statement, sid }, { index, isSound }) {
       fromEpochMs ??= statement.at
       newestEpochMs = Math.max(newestEpochMs, statement.at)
+      if (statement.kind === 'heads' && statement.from === self)
+        noteHeads(statement, index, isSound)
       if (!isSound || statement.kind === 'federation') return
       const { from, to, e, n, at } = statement
       if (from === self && statement.kind === 'genesis') {
         epoch = e
         recordedDecisions.clear()
       }
-      if (from === self && statement.kind === 'heads') noteHeads(statement, index)
       if (to === everybody && statement.kind !== 'genesis' && statement.kind !== 'key')
         publicDates.set(publicKey(from, e, n), at)
       const isIssued = from === self && e === epoch
