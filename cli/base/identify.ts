@@ -28,6 +28,7 @@ export function identification(
   // A submitted job carries its own signature.
   if (!personalRoutes.test(path) || `${method} ${path}` === 'POST /v1/jobs') return 'none'
   if (!isSharedSite(directory)) return 'none'
+  // Importing `mayAccess` would add a file to the start of every command.
   try {
     accessSync(join(directory, 'admin.sock'), constants.W_OK)
     return 'admin'

@@ -1,6 +1,6 @@
 // Tests when a session may enter the sandbox of a task that is starting.
 
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { firstInside } from '../../../../node/scheduler/embedded/enter.ts'
 import { readDescendants } from '../../../../node/scheduler/processes/process-table.ts'
@@ -10,6 +10,8 @@ import { assert, eventually, suite } from '../../../harness.ts'
 const t = suite('entering a sandbox')
 
 t('a session does not enter while bubblewrap still builds the mounts', async (ctx) => {
+  const works = spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
+  if (!works && process.env['CI'] === undefined) ctx.skip('bubblewrap does not work here')
   // --file copies standard input, so the construction stops until that ends.
   const mounts = '--unshare-pid --ro-bind / / --tmpfs /tmp --file 0 /tmp/input'.split(' ')
   const init = ['--die-with-parent', '--as-pid-1', '/bin/sh', '-c', 'sleep 600; :', firstProcess]
