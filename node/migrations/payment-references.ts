@@ -3,7 +3,7 @@
 
 import type { Sid } from '../../protocol/base/ids.ts'
 import type { Write } from '../../protocol/base/tables.ts'
-import { paymentRecords, type Offer } from '../../protocol/machine/ledger/payments.ts'
+import { keyOf, paymentRecords, type Offer } from '../../protocol/machine/ledger/payments.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import type { DatabaseStep } from './step.ts'
@@ -20,10 +20,16 @@ export const paymentReferences: DatabaseStep = {
     const head = (await database.get('ledgerHead', 'head')) as LedgerHead | undefined
     if (!head) return
     // The entries of these may have been pruned.
-    await database.rewrite<OldPayment>('payments', async (old) => {
-      if (old.kind !== 'offer') return old.kind === 'agree' ? undefined : old
-      const isOpen = await database.get('ledgerProposals', old.sid)
-      return isOpen ? undefined : { ...old, kind: 'paid' }
+    await database.rewrite<OldPayment>('payments', async (old, oldKey, also) => {
+      const isOffer = old.kind === 'offer'
+      if (old.kind === 'agree' || (isOffer && (await database.get('ledgerProposals', old.sid))))
+        return undefined
+      const value = isOffer ? { ...old, kind: 'paid' } : old
+      const at = oldKey.indexOf('/')
+      const key = keyOf(oldKey.slice(0, at), oldKey.slice(at + 1))
+      if (key === oldKey) return value
+      also({ table: 'payments', key, value })
+      return undefined
     })
     const [offers, writes] = [new Map<Sid, Offer>(), [] as Write[]]
     // The daemon repairs a damaged entry later.

@@ -116,6 +116,11 @@ export function undated(reference: string): string {
   return reference.replace(datePattern, '')
 }
 
+/** Two offices copy the reference of one payment from their banks, which differ in case and spaces. */
+export function comparable(reference: string): string {
+  return undated(reference).trim().replaceAll(/\s+/g, ' ').toLowerCase()
+}
+
 /** Returns the time in a reference, if it has one. */
 export function dateIn(reference: string): number | undefined {
   const digits = datePattern.exec(reference)?.[1]

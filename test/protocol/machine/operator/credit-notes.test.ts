@@ -200,6 +200,7 @@ t('a payment that both sites record is counted once', () => {
   assert.match(send(host, { verb: 'settle_agree', settle: '' }), /^agreed/)
   assert.match(send(host, payment(home, 'them')), /^already recorded in statement \w{16}$/)
   assert.match(send(home, payment(host, 'us')), /^already recorded/)
+  assert.match(send(host, { ...payment(home, 'them'), reference: 'WIRE  99 ' }), /^already rec/)
   assert.match(send(host, payment(home, 'them', 1)), /already used for 0.002 cr/)
   assert.equal(balanceOf(view(host), host.name, home.name), 9_000n)
 })
@@ -237,10 +238,10 @@ t('of two offers that cross, both sites accept the same one', () => {
 t('an upgrade finds the payments of both sites, and reports name a repeated one', async (ctx) => {
   const { world, home, host, send } = charged()
   const resend = (site: Site) => (restart(world, site), meet(world, home, host))
-  for (let round = 0; round < 2; round++) {
+  for (const reference of ['wire 99', 'Wire 99']) {
     const offer = { kind: 'settle', to: host.name, side: 'offer', payer: 'author' } as const
     const { sid } = within(world, home, (turn) =>
-      must(issue(turn, { ...offer, amount: credits(2_000), reference: 'wire 99' })),
+      must(issue(turn, { ...offer, amount: credits(2_000), reference })),
     )
     resend(home)
     within(world, host, (turn) =>
@@ -253,10 +254,14 @@ t('an upgrade finds the payments of both sites, and reports name a repeated one'
   const writes = [
     { table: 'ledgerHead', key: 'head', value: view(host).get('ledgerHead', 'head') },
     { table: 'payments', key: `${home.name}/=0`, value: { kind: 'agree' } },
+    { table: 'payments', key: `${home.name}/Pruned 1/2`, value: { kind: 'offer', sid: '0' } },
     ...notes.map((value, at) => ({ table: 'ledgerEntries', key: entryKey(at), value })),
   ]
   const store = await migrated(ctx, writes, [paymentReferences])
-  assert.equal([...(await store.loadAll()).get('payments')!], [...view(host).entries('payments')])
+  assert.equal(
+    [...(await store.loadAll()).get('payments')!],
+    [[`${home.name}/pruned 1/2`, { kind: 'paid', sid: '0' }], ...view(host).entries('payments')],
+  )
   const payments = noPayments()
   const texts = notes.flatMap((note, index) => {
     const { statement, sid } = must(parseStatement(note))
@@ -265,7 +270,7 @@ t('an upgrade finds the payments of both sites, and reports name a repeated one'
     const settled = settledBy(payments, statement, { said, isAtRest: false })
     return settled ? settlementText(settled).text : []
   })
-  assert.match(texts.join(), /^wire 99,repeats entry \d+: wire 99$/)
+  assert.match(texts.join(), /^wire 99,repeats entry \d+: Wire 99$/)
 })
 
 t('[ALLOW-8] a manual refund and credit notes return an amount only once', async () => {
