@@ -17,8 +17,15 @@ export function prune(directory: string, max: number): string[] {
   }))
   aged.sort((a, b) => a.at - b.at)
   const oldest = aged.slice(0, names.length - max * 0.9).map(({ name }) => name)
-  for (const name of oldest) rmSync(join(directory, name), { force: true, recursive: true })
-  return oldest
+  return oldest.filter((name) => {
+    try {
+      rmSync(join(directory, name), { force: true, recursive: true })
+      return true
+    } catch {
+      // An old entry that stays must not prevent the record of a new job.
+      return false
+    }
+  })
 }
 
 const prunePeriodMs = 10 * minuteMs

@@ -3,7 +3,7 @@
 //
 // Invariant: a delivery is recorded only after it has succeeded, under the lock on the user's files.
 
-import { mkdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { BatchRow, TreeListing } from '../../protocol/api/batch.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
@@ -13,7 +13,7 @@ import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { JobRecord } from './records.ts'
 import { safePath } from './result-paths.ts'
 import { isAsSent, localEntry, sentEntries, type SentFile } from './tree-entries.ts'
-import { undoDirectory } from './undo-log.ts'
+import { createUndoDirectory, undoDirectory } from './undo-log.ts'
 
 interface Run {
   readonly job: string
@@ -52,7 +52,7 @@ export async function recordDelivery(
   const version = versionOfBytes(content)
   // `gridnode job restore` needs the content if the task changes or deletes the file.
   const backup = join(dirname(list), `content-${version.digest}`)
-  mkdirSync(dirname(list), { recursive: true, mode: 0o700 })
+  createUndoDirectory(dirname(list))
   if (isOwn) replaceThrough({ path: backup, part: `${backup}.part` }, content)
   const file: SentFile = { path, ...version, mode, executable: (mode & 0o100) !== 0, backup }
   const files = isOwn ? [...others, file] : others

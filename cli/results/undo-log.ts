@@ -64,8 +64,7 @@ export function openUndoLog(
   revalidate([file])
   const all = new Map(readEntries(file).map((one) => [one.path, one]))
   const store = (): void => {
-    if (!existsSync(directory)) makeRoom(dirname(directory), jobsMax)
-    mkdirSync(directory, { recursive: true, mode: 0o700 })
+    createUndoDirectory(directory)
     replaceThrough(
       { path: file, part: `${file}.part` },
       checkedJson(Object.fromEntries([...all.values()].entries())),
@@ -149,6 +148,11 @@ export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
 
 export function undoDirectory(terminal: Terminal, job: string): string {
   return join(stateDirectory(terminal), 'undo', job)
+}
+
+export function createUndoDirectory(directory: string): void {
+  if (!existsSync(directory)) makeRoom(dirname(directory), jobsMax)
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
 }
 
 function readEntries(file: string): Displaced[] {

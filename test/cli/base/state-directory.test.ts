@@ -1,8 +1,9 @@
 // Tests the bound on the directories of a user's state.
 
-import { readdirSync, utimesSync } from 'node:fs'
+import fs, { readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
-import { stateDirectory } from '../../../cli/base/state-directory.ts'
+import { makeRoom, prune, stateDirectory } from '../../../cli/base/state-directory.ts'
 import { openTable } from '../../../cli/base/state-table.ts'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { assert, suite } from '../../harness.ts'
@@ -19,4 +20,37 @@ t('the first entry of a period displaces the oldest ones, whatever its key', (ct
   const table = openTable(context, 'bounded', 10)
   table.put('31', true)
   assert.equal(table.keys().toSorted(), [...keys.slice(-9), '31'])
+})
+
+t('a directory that has changed in this period is not pruned', (ctx) => {
+  const directory = ctx.tmp()
+  for (const name of 'abc') writeFileSync(join(directory, name), '')
+  utimesSync(directory, 1, 601)
+  const { now } = Date
+  ctx.after(() => void (Date.now = now))
+  Date.now = () => 1_199_000
+  assert.equal(makeRoom(directory, 1), [])
+})
+
+t('an entry that cannot be removed stays, and the others go', (ctx) => {
+  const directory = ctx.tmp()
+  for (const name of '12345') {
+    writeFileSync(join(directory, name), '')
+    utimesSync(join(directory, name), 1, Number(name))
+  }
+  const { rmSync } = fs
+  const replace = (remove: typeof rmSync): void => {
+    Object.assign(fs, { rmSync: remove })
+    syncBuiltinESMExports()
+  }
+  ctx.after(() => replace(rmSync))
+  // Without `recursive`, the removal of a directory fails even for root.
+  replace((path) => rmSync(path === join(directory, '1') ? directory : path))
+  assert.equal(
+    [prune(directory, 2), readdirSync(directory)],
+    [
+      ['2', '3'],
+      ['1', '4', '5'],
+    ],
+  )
 })
