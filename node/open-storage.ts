@@ -75,7 +75,7 @@ export function openStorage(
         ?.purge()
         .catch((error: unknown) => logger.warn('cannot purge ended jobs', { error: String(error) }))
     opened.add(clock.every(purgeIntervalMs, purge), (timer) => timer.stop())
-    opened.add(releaseMemoryRegularly(), (timer) => timer.stop())
+    opened.add(releaseMemoryRegularly(logger), (timer) => timer.stop())
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     const named = get(tables, 'ledgerMembers', config.site.name)

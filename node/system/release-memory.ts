@@ -5,6 +5,8 @@ import { measureMemory } from 'node:vm'
 import { minuteMs } from '../../protocol/base/units.ts'
 import { addon } from './addon.ts'
 import { clock, type Timer } from './clock.ts'
+import { messageOf } from './failure.ts'
+import type { Logger } from './logger.ts'
 
 /**
  * V8 lets the old generation grow to four times its live size before it collects, which can take
@@ -16,7 +18,7 @@ function oldBytes(): number {
   return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space')!.space_used_size
 }
 
-export function releaseMemoryRegularly(): Timer {
+export function releaseMemoryRegularly(logger: Pick<Logger, 'warn'>, intervalMs = minuteMs): Timer {
   let liveBytes = oldBytes()
   const release = async (): Promise<void> => {
     liveBytes = Math.min(liveBytes, oldBytes())
@@ -28,5 +30,11 @@ export function releaseMemoryRegularly(): Timer {
     // Every thread that has filled the database's write buffer would keep that much memory.
     addon()?.trim()
   }
-  return clock.every(minuteMs, () => void release())
+  return clock.every(
+    intervalMs,
+    () =>
+      void release().catch((error: unknown) =>
+        logger.warn('cannot release memory', { error: messageOf(error) }),
+      ),
+  )
 }
