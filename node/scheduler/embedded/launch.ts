@@ -16,7 +16,6 @@ import { imageEntry } from '../processes/image-command.ts'
 import { copyInputs } from '../processes/input-check.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
 import { ageMs } from '../processes/process-table.ts'
-import type { Sandboxed } from '../processes/sandbox-mounts.ts'
 import {
   sandboxArguments,
   streamArguments,
@@ -308,18 +307,15 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
     directory: launcher.namesDirectory,
   }
   const task = { directory, seenAt, account, readOnly, roots, home, image, guest }
-  const wrapper = shellText(wrapperArguments(sandbox, task), directory)
-  launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
-  return wrapper
-}
-
-/** [FAIL-10] An error of the file system fails the start of the task, as one of bubblewrap does. */
-function wrapperArguments(sandbox: SandboxOptions, task: Sandboxed): string[] {
   try {
     const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
-    return argv.toSpliced(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
+    argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
+    launcher.recent = { tag, parent, wrapper: shellText(argv, directory), builtMs: nowMs }
+    return launcher.recent.wrapper
   } catch (error) {
-    return ['/bin/sh', '-c', 'printf "%s\\n" "$0" >&2; exit 1', messageOf(error)]
+    // [FAIL-10] An error of the file system fails the start of this task, as one of bubblewrap does.
+    const failing = ['/bin/sh', '-c', 'printf "%s\\n" "$0" >&2; exit 1', messageOf(error)]
+    return shellText(failing, directory)
   }
 }
 
