@@ -317,6 +317,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       return mail === '' ? [] : mailDomains
     },
     mpiDefault: () => driver.mpiDefault?.(),
+    showsToTasks: (path) => driver.showsToTasks?.(path) ?? false,
     exportRules() {
       const { noExport, exportedSoftware, licensedModules, datasets } = current.config.data
       const limits = shareLimits(current.config.staging, parts.chunks.usage().bytesMax)

@@ -104,6 +104,7 @@ export interface Services {
   }
   /** See `Driver`. */
   mpiDefault(): string | undefined
+  showsToTasks(path: string): boolean
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
   info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node' | 'spoolBytesMax'>

@@ -423,6 +423,8 @@ export interface Driver {
   findings?(site: SiteFacts): Promise<DriverFindings>
   /** [VAR-11] The MPI plugin that srun uses by default, as of the last capacity query. */
   mpiDefault?(): string | undefined
+  /** [ISOLATE-1] Whether the driver's sandbox shows this path. Absent if it has none. */
+  showsToTasks?(path: string): boolean
   /** [SPARE-5] Checks the scheduler's settings. Absent if the driver cannot read them. */
   checkPreemption?(terms: PreemptionTerms, signal: AbortSignal): Promise<DriverFinding | undefined>
   /** [BID-15] Submits nothing. Absent if the scheduler has no such test. */

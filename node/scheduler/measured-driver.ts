@@ -63,6 +63,7 @@ export function measuredDriver(
     ...(enter && { enter: enter.bind(driver) }),
     ...(findings && { findings: findings.bind(driver) }),
     mpiDefault: () => driver.mpiDefault?.(),
+    showsToTasks: (path) => driver.showsToTasks?.(path) ?? false,
     ...(metrics && { metrics: metrics.bind(driver) }),
     ...(driver.openGate && { openGate: driver.openGate.bind(driver) }),
     ...(test && { test: test.bind(driver) }),

@@ -2,7 +2,7 @@
 // has access, also from a third site, with and without the host's sandbox.
 
 import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs, type As, type Ran } from './command.ts'
@@ -112,6 +112,16 @@ t("only the job's owner can use peek, exec and shell; other users get job not fo
   const late = await gridnode(site('c'), ['exec', job, '--', 'true'])
   assert.notEqual(late.code, 0)
   assert.match(late.err, /is not running/)
+})
+
+t('[ISOLATE-1] a site with a sandbox refuses a backup that its tasks could read', async (ctx) => {
+  if (!canSandbox) ctx.skip('needs bubblewrap')
+  const target = `/opt/gridnode-backup-${process.pid}`
+  ctx.after(() => rmSync(target, { recursive: true, force: true }))
+  const refused = await gridnode(site('c'), ['admin', 'backup', target])
+  assert.match(refused.err, `jobs can read ${target}`)
+  assert.equal([refused.code, existsSync(target)], [1, false])
+  await done(site('c'), 'admin', 'backup', join(ctx.tmp(), 'backup'))
 })
 
 t('a process started with exec is terminated when its task ends', async () => {

@@ -236,8 +236,14 @@ export const siteEndpoints = [
       log: ({ directory }) => ['backup', directory],
     },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
-    async ({ directory, store }, params) => {
+    async (node, params) => {
+      const { directory, store } = node
       try {
+        // [ISOLATE-1] A task that is already running could read the keys.
+        if (node.showsToTasks(params.directory)) {
+          const why = `jobs can read ${params.directory}, and a backup contains the site's keys`
+          return refused('conflict', `${why}; choose another directory, such as one in /backup`)
+        }
         const records = await backUp({ directory, store, target: params.directory })
         return ok({ ...params, records })
       } catch (error) {

@@ -28,6 +28,7 @@ import {
 import { endedAtGate } from '../gate.ts'
 import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { bootId } from '../processes/process-table.ts'
+import { isShown } from '../processes/sandbox-view.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
 import { claimCancelled, readStart, removeRecords } from '../processes/task-records.ts'
@@ -291,6 +292,11 @@ export class EmbeddedDriver implements Driver {
 
   get isolation(): Isolation | undefined {
     return this.#isolation?.report
+  }
+
+  showsToTasks(path: string): boolean {
+    const sandbox = this.#isolation?.sandbox
+    return sandbox !== undefined && isShown(sandbox, path)
   }
 
   get #recordsDirectory(): string {

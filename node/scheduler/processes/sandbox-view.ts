@@ -73,6 +73,16 @@ export function hostView(
   return { top: otherEntries(), hidden, shown, covered, withheld }
 }
 
+/** Returns whether a running task would see a file that is created at this path. */
+export function isShown(options: ViewOptions, path: string): boolean {
+  const { hidden, shown } = hostView(options, {})
+  const real = resolved(path, [])
+  const isIn = (directory: string): boolean => isInside(real, resolved(directory, []))
+  // A sandbox has its own /dev.
+  const isSoftware = softwareNames.some((name) => name !== 'dev' && isInside(real, `/${name}`))
+  return (isSoftware && !hidden.some(isIn)) || shown.some(({ source }) => isIn(source))
+}
+
 export function daemonPaths({ hide, hideNow }: ViewOptions): string[] {
   return [...hide, ...(hideNow?.() ?? [])].filter((path) => existsSync(path))
 }

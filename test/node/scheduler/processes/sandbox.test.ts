@@ -20,7 +20,7 @@ import { createServer } from 'node:net'
 import { basename, dirname, join } from 'node:path'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import { hostView } from '../../../../node/scheduler/processes/sandbox-view.ts'
+import { hostView, isShown } from '../../../../node/scheduler/processes/sandbox-view.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { driverSuite } from '../../../suites/driver.ts'
@@ -114,6 +114,17 @@ t('exposes the paths that the site configures, including below /tmp', async (ctx
   const script = `cat ${software}/version; echo >/tmp/own && ls /tmp/own; test -w ${software}`
   const { ended, stdout } = await ran(ctx, rig, script)
   assert.equal([stdout, ended.exitCode], ['7\n/tmp/own\n', 1])
+})
+
+t('[ISOLATE-1] a path is shown below software and configured paths, under any name', (ctx) => {
+  const [shown, other] = [ctx.tmp(), ctx.tmp()]
+  symlinkSync(shown, join(other, 'link'))
+  const visible = ['/usr/local/new', `${shown}/a/b`, `${other}/link/new`]
+  const paths = [...visible, `${other}/new`, '/var/backups/new', '/backup/new', '/dev/shm/new']
+  assert.equal(
+    paths.filter((path) => isShown({ hide: [], show: [shown] }, path)),
+    visible,
+  )
 })
 
 t('a backup may be deleted while the mounts are chosen', (ctx) => {
