@@ -123,14 +123,18 @@ t(
       console.log(`${directory}: ${before[directory] ?? 0} entries before, ${count} after`)
       assert.ok(count <= (before[directory] ?? 0) + 50, directory)
     }
+    // V8's young generation and the write buffer swing by up to 90 MiB with the machine's load, so a
+    // median moves without any growth. A peak does not.
     const quarter = Math.floor(samples.length / 4)
-    for (const name of Object.keys(samples[0]!)) {
-      const [third, last] = [samples.slice(-2 * quarter, -quarter), samples.slice(-quarter)].map(
-        (part) => part.map((one) => one[name]!).toSorted((a, b) => a - b)[quarter >> 1]!,
-      ) as [number, number]
-      console.log(`${name}: median ${third} in the third quarter, ${last} in the last`)
-      assert.ok(last <= third * 1.1 + 2, name)
-    }
+    const peaks = Object.keys(samples[0]!).map((name) => {
+      const quarters = [0, 1, 2, 3].map((index) =>
+        samples.slice(index * quarter, index === 3 ? undefined : (index + 1) * quarter),
+      )
+      const byQuarter = quarters.map((part) => Math.max(...part.map((one) => one[name]!)))
+      console.log(`${name}: peaks of the quarters ${byQuarter.join(', ')}`)
+      return { name, last: byQuarter.pop()!, earlier: Math.max(...byQuarter) }
+    })
+    for (const { name, last, earlier } of peaks) assert.ok(last <= earlier * 1.1 + 2, name)
   },
   { timeoutSeconds: minutes * 60 + 1_200 },
 )
