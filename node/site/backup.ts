@@ -20,6 +20,7 @@ import type { Store } from '../store/level.ts'
 import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { releaseMemory } from '../system/release-memory.ts'
 import { readLeader } from './failover/status-files.ts'
 import { databaseOf } from './failover/token-name.ts'
 import { keyPath } from './identity.ts'
@@ -112,6 +113,8 @@ async function createBackup(
     )
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
+  // The copy leaves up to 100 MiB of buffers, which the size of the heap does not show.
+  await releaseMemory()
   return copied
 }
 

@@ -18,17 +18,23 @@ function oldBytes(): number {
   return getHeapSpaceStatistics().find((one) => one.space_name === 'old_space')!.space_used_size
 }
 
+/** Returns the memory of all dead objects to the system. */
+export async function releaseMemory(): Promise<void> {
+  // This collects incrementally. A V8 flag would invalidate the compile cache.
+  await measureMemory({ execution: 'eager' })
+  // Native memory is freed by finalizers, which run after the collection.
+  await clock.nextTurn()
+  addon()?.trim()
+}
+
 export function releaseMemoryRegularly(logger: Pick<Logger, 'warn'>, intervalMs = minuteMs): Timer {
   let liveBytes = oldBytes()
   const release = async (): Promise<void> => {
     liveBytes = Math.min(liveBytes, oldBytes())
-    if (oldBytes() > liveBytes * growthMax) {
-      // This collects incrementally. A V8 flag would invalidate the compile cache.
-      await measureMemory({ execution: 'eager' })
-      liveBytes = oldBytes()
-    }
     // Every thread that has filled the database's write buffer would keep that much memory.
-    addon()?.trim()
+    if (oldBytes() <= liveBytes * growthMax) return addon()?.trim()
+    await releaseMemory()
+    liveBytes = oldBytes()
   }
   return clock.every(
     intervalMs,
