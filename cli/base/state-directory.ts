@@ -3,6 +3,7 @@
 import { existsSync, opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { codeOf } from '../../node/system/failure.ts'
 import { minuteMs } from '../../protocol/base/units.ts'
 import { loginsDirectory } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
@@ -17,15 +18,18 @@ export function prune(directory: string, max: number): string[] {
   }))
   aged.sort((a, b) => a.at - b.at)
   const oldest = aged.slice(0, names.length - max * 0.9).map(({ name }) => name)
-  return oldest.filter((name) => {
-    try {
-      rmSync(join(directory, name), { force: true, recursive: true })
-      return true
-    } catch {
-      // An old entry that stays must not prevent the record of a new job.
-      return false
-    }
-  })
+  return oldest.filter((name) => removeOld(join(directory, name)))
+}
+
+/** Returns whether the entry is gone. One that stays must not prevent the record of a new job. */
+export function removeOld(path: string): boolean {
+  try {
+    rmSync(path, { force: true, recursive: true })
+    return true
+  } catch (error) {
+    process.stderr.write(`gridnode: cannot remove the old record ${path} (${codeOf(error)})\n`)
+    return false
+  }
 }
 
 const prunePeriodMs = 10 * minuteMs

@@ -36,7 +36,7 @@ import {
   revalidateAbsence,
   uniqueSuffix,
 } from '../base/shared-files.ts'
-import { makeRoom, stateDirectory } from '../base/state-directory.ts'
+import { makeRoom, removeOld, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { attempt } from '../submit/local-paths.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
@@ -321,7 +321,7 @@ export function openRecords(terminal: Terminal): Records {
       const isSynced = record.inPlace !== 'always'
       if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)), isSynced)
       for (const old of whole ? makeRoom(completeDirectory, recordsMax) : [])
-        rmSync(join(appendDirectory, old), { force: true, recursive: true })
+        removeOld(join(appendDirectory, old))
       write(join(whole ? completeDirectory : openDirectory, job), checkedJson(record), isSynced)
       if (whole) remove(job)
     },

@@ -32,7 +32,7 @@ t('a directory that has changed in this period is not pruned', (ctx) => {
   assert.equal(makeRoom(directory, 1), [])
 })
 
-t('an entry that cannot be removed stays, and the others go', (ctx) => {
+t('an entry that cannot be removed is named, and the others go', (ctx) => {
   const directory = ctx.tmp()
   for (const name of '12345') {
     writeFileSync(join(directory, name), '')
@@ -46,11 +46,10 @@ t('an entry that cannot be removed stays, and the others go', (ctx) => {
   ctx.after(() => replace(rmSync))
   // Without `recursive`, the removal of a directory fails even for root.
   replace((path) => rmSync(path === join(directory, '1') ? directory : path))
-  assert.equal(
-    [prune(directory, 2), readdirSync(directory)],
-    [
-      ['2', '3'],
-      ['1', '4', '5'],
-    ],
-  )
+  const printed: unknown[] = []
+  process.stderr.write = (text) => printed.push(text) > 0
+  ctx.after(() => void Reflect.deleteProperty(process.stderr, 'write'))
+  assert.equal(prune(directory, 2), ['2', '3'])
+  assert.equal(readdirSync(directory), ['1', '4', '5'])
+  assert.equal(printed, [`gridnode: cannot remove the old record ${directory}/1 (ERR_FS_EISDIR)\n`])
 })
