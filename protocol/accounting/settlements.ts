@@ -2,7 +2,7 @@
 
 import type { Sid } from '../base/ids.ts'
 import {
-  comparable,
+  normalizedReference,
   creditNoteOf,
   creditRequestOf,
   dateIn,
@@ -32,7 +32,7 @@ export function settledBy(
     const offered = offers.get(statement.settle)
     offers.delete(statement.settle)
     if (!offered) return undefined
-    const key = [offered.debtor, offered.creditor, comparable(offered.reference)].join(' ')
+    const key = [offered.debtor, offered.creditor, normalizedReference(offered.reference)].join(' ')
     const first = paid.getOrInsert(key, said.index)
     const billedEpochMs = timeOf(offered.billedEpochMs)
     return { said, ...offered, billedEpochMs, ...(first !== said.index && { repeats: first }) }

@@ -6,7 +6,7 @@
 import type { Sid, SiteName } from '../../base/ids.ts'
 import type { Draft, View } from '../../base/tables.ts'
 import { allocationPaymentOf } from '../../rules/ledger/allocation-payment.ts'
-import { comparable, creditNoteOf } from '../../rules/ledger/billing-references.ts'
+import { normalizedReference, creditNoteOf } from '../../rules/ledger/billing-references.ts'
 import type { StatementOf } from '../../rules/ledger/statement.ts'
 import type { Proposal } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -18,7 +18,8 @@ type Tables = View<CoreTables>
 /** Payments are archived in bulk, because a repeated `settle --agree` can only scan resident ones. */
 const residentMax = 1_000
 
-export const keyOf = (peer: string, reference: string): string => `${peer}/${comparable(reference)}`
+export const keyOf = (peer: string, reference: string): string =>
+  `${peer}/${normalizedReference(reference)}`
 
 /** One bank transfer may pay both accounts, so their references have separate namespaces. */
 export const allocationsReference = (reference: string): string => `allocations: ${reference}`
@@ -32,7 +33,7 @@ function offersOf(view: Tables, peer: SiteName, reference: string): Offer[] {
   return [...view.entries('ledgerProposals')]
     .flatMap(([sid, one]) => (one.kind === 'settle' ? [{ ...one, sid: sid as Sid }] : []))
     .filter(({ from, to, amount }) => amount > 0n && (from === peer || to === peer))
-    .filter((one) => comparable(one.reference) === comparable(reference))
+    .filter((one) => normalizedReference(one.reference) === normalizedReference(reference))
     .toSorted((a, b) => (a.sid < b.sid ? -1 : 1))
 }
 

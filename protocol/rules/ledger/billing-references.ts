@@ -117,7 +117,7 @@ export function undated(reference: string): string {
 }
 
 /** Two offices copy the reference of one payment from their banks, which differ in case and spaces. */
-export function comparable(reference: string): string {
+export function normalizedReference(reference: string): string {
   return undated(reference).trim().replaceAll(/\s+/g, ' ').toLowerCase()
 }
 
