@@ -301,12 +301,18 @@ static Value write_attribute(Env env, Handle info) {
   return value;
 }
 
-// Only glibc has it.
-__attribute__((weak)) int malloc_trim(size_t);
+// Only glibc has them.
+__attribute__((weak)) int malloc_trim(size_t), mallopt(int, int);
+enum { M_TRIM_THRESHOLD = -1, M_MMAP_THRESHOLD = -3 };
 
 static Value trim(Env env, Handle info) {
   (void)env, (void)info;
-  if (malloc_trim) malloc_trim(0);
+  if (!malloc_trim) return NULL;
+  // malloc_trim leaves the free end of each thread's arena. Its limit would grow with the largest
+  // buffer, to 64 MiB.
+  mallopt(M_TRIM_THRESHOLD, 2 << 20);
+  mallopt(M_MMAP_THRESHOLD, 4 << 20);
+  malloc_trim(0);
   return NULL;
 }
 

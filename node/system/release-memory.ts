@@ -10,7 +10,7 @@ import type { Logger } from './logger.ts'
 
 /**
  * V8 lets the old generation grow to four times its live size before it collects, which can take
- * hours. Until then, the dead objects also hold their native memory, which is as much again.
+ * over an hour. Until then, the dead objects also hold their native memory, which is as much again.
  */
 const growthMax = 1.2
 
