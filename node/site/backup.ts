@@ -114,7 +114,7 @@ async function createBackup(
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   // The copy leaves up to 100 MiB of buffers, which the size of the heap does not show.
-  await releaseMemory()
+  await releaseMemory().catch((error: Error) => process.emitWarning(error))
   return copied
 }
 
