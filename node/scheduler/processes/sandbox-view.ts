@@ -80,7 +80,9 @@ export function isShown(options: ViewOptions, path: string): boolean {
   const isIn = (directory: string): boolean => isInside(real, resolved(directory, []))
   // A sandbox has its own /dev.
   const isSoftware = softwareNames.some((name) => name !== 'dev' && isInside(real, `/${name}`))
-  return (isSoftware && !hidden.some(isIn)) || shown.some(({ source }) => isIn(source))
+  // A configured path that does not exist yet is shown once the file has created it.
+  const sources = [...shown.map(({ source }) => source), ...options.show]
+  return (isSoftware && !hidden.some(isIn)) || sources.some(isIn)
 }
 
 export function daemonPaths({ hide, hideNow }: ViewOptions): string[] {

@@ -119,10 +119,10 @@ t('exposes the paths that the site configures, including below /tmp', async (ctx
 t('[ISOLATE-1] a path is shown below software and configured paths, under any name', (ctx) => {
   const [shown, other] = [ctx.tmp(), ctx.tmp()]
   symlinkSync(shown, join(other, 'link'))
-  const visible = ['/usr/local/new', `${shown}/a/b`, `${other}/link/new`]
+  const visible = ['/usr/local/new', `${shown}/a/b`, `${other}/link/new`, `${other}/later/a`]
   const paths = [...visible, `${other}/new`, '/var/backups/new', '/backup/new', '/dev/shm/new']
   assert.equal(
-    paths.filter((path) => isShown({ hide: [], show: [shown] }, path)),
+    paths.filter((path) => isShown({ hide: [], show: [shown, `${other}/later`] }, path)),
     visible,
   )
 })
