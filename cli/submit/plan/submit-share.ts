@@ -229,7 +229,9 @@ export async function withShare(
   const files = [...manifest.files.filter(isNew), ...archives]
   const directories = manifest.directories.filter((path) => !isGiven(path))
   const links = manifest.links?.filter(isNew) ?? []
-  if (files.length + directories.length + links.length === 0) return { ...shared, snapshot: given }
+  // A job with roots needs a tree, even an empty one.
+  if (!roots && files.length + directories.length + links.length === 0)
+    return { ...shared, snapshot: given }
   const isAdded = sentPaths({ files, directories, links })
   const joined = {
     files: [...own.files, ...files],

@@ -239,6 +239,14 @@ t('[MISS-8] submit notices a miss in the home directory', () => {
   assert.equal([code, /needed (\S+),/.exec(err)?.[1]], [79, '~/models/weights'])
 })
 
+t('[ROOT-1] a job of submit that has roots runs although it sends no file', () => {
+  const here = { ...remotePlace(), directory: ownHome() }
+  const words = ['--sites=remote', '--', 'test', '!', '-e', join(ownHome(), 'absent')]
+  assert.ok(JSON.parse(gridnode(here, 'submit', '--dry-run', ...words)).roots)
+  const { code, err } = attempt(here, [program, 'submit', '--wait', ...words])
+  assert.equal(code, 0, err)
+})
+
 t('[MISS-8] submit fails for a test of a file, a lost change, or an earlier output', () => {
   const atHome = `"$(printenv ${computed('HOME')})"${computed('/result')}`
   const cases = [
