@@ -12,6 +12,7 @@ import {
   creditNoteOf,
   creditRefusalFields,
   creditRequestFields,
+  normalizedReference,
 } from '../../rules/ledger/billing-references.ts'
 import {
   openCreditRequests,
@@ -112,7 +113,8 @@ export function issueCredit(
   const detail = `a credit note of ${formatCredits(amount)} for job ${job} of ${home}`
   const again = 'for a further credit note, add a new --reference'
   if (reference !== undefined) {
-    const known = notes.find(({ text }) => text === creditNoteOf(fields)?.text)
+    const wanted = normalizedReference(creditNoteOf(fields)?.text ?? reference)
+    const known = notes.find(({ text }) => normalizedReference(text) === wanted)
     if (known?.amount === amount) return succeeded(`already issued ${detail}`)
     if (known)
       return conflict(

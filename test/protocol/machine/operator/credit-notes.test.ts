@@ -166,6 +166,13 @@ t(
   },
 )
 
+t('the references of credit notes are compared like those of payments', async () => {
+  const { forgive, totals } = charged()
+  assert.match(await forgive(1_000, 'Ticket 5'), /^issued/)
+  assert.match(await forgive(1_000, 'ticket  5'), /^already issued/)
+  assert.equal(totals(), [10_000n, 10_000n])
+})
+
 t('credit notes apply to a paid debt, and concurrent ones cannot exceed the charge', async () => {
   const { home, host, hold, send, forgive } = charged()
   send(home, {
