@@ -16,7 +16,7 @@ import {
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 
 const holdPrefix = text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })
-const reference = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
+const reference = text({ bytesMax: 128, pattern: /^(?!\s*$)[^\u0000-\u001f\u007f]+$/ })
 
 const requestShapes = {
   accept: record({ hold: holdPrefix, amount: optional(amount()) }),

@@ -76,6 +76,12 @@ t('each ledger command that the daemon suggests has a button that sends the same
   assert.equal(ledgerActionFor(claim, `accept ${id}`)!.title, 'Accept 0.40 cr')
 })
 
+t('a blank reference is refused', () => {
+  const request = { verb: 'forgive_balance', site: 'birch.example', amount: '1' }
+  const isAccepted = (reference: string) => shaped(draftShape, { ...request, reference }).ok
+  assert.equal([' 7', '  '].map(isAccepted), [true, false])
+})
+
 const pair = {
   site: 'birch',
   balance: '-88600000',
