@@ -266,12 +266,11 @@ t.waiting('[FORWARD-4] a job is forwarded although its owner has used up the quo
   const key = toHex(openKey(max.path('.config/gridnode/user.key')).publicKey)
   const job = unshape({ ...jobWith({ place: 'home' }).document, user: 'max', key })
   const quote = () => group.home().client.call('POST /v1/quotes', { body: { job } })
-  await eventually(() =>
-    quote().then(
-      () => false,
-      (error: Error) => error.message.includes('rate limit'),
-    ),
-  )
+  // On a busy machine, one request at a time is slower than the limit.
+  await eventually(async () => {
+    const burst = await Promise.allSettled(Array.from({ length: 120 }, quote))
+    return burst.some((one) => one.status === 'rejected' && /rate limit/.test(one.reason.message))
+  })
   const id = await one.submit('-p grid -t 5 -a 1-6')
   await one.until(id, /^(COMPLETED grid.*\n?){6}$/)
   assert.equal(await one.run(`squeue -h -t all -j ${id} -O RestartCnt | sort -u`), '0')

@@ -236,10 +236,7 @@ t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', 
 })
 
 t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ctx) => {
-  const { sh, submit, request, job, forward, reaches, market, paths, blocker } = await openRig(ctx)
-  const enroll = (...accounts: string[]) =>
-    writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts }))
-  enroll('physics')
+  const { sh, submit, request, job, forward, reaches, market, blocker } = await openRig(ctx)
   const edits = [
     'Partition=main',
     'Priority=0',
@@ -248,9 +245,9 @@ t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ct
     'Comment="gridnode: returned"',
   ]
   const ids = await Promise.all(edits.map(() => submit('-t 5 -p main,grid')))
-  const [kept, automatic] = [await submit('-t 5 -p main,grid'), await submit('-t 5 -A physics')]
+  const kept = await submit('-t 5 -p main,grid')
   // The service's comment must not cross the edit of one.
-  for (const id of [...ids, kept, automatic])
+  for (const id of [...ids, kept])
     await eventually(async () => (await job(id)).comment.endsWith('examining its files'))
   // Without the daemon, the list is not renewed.
   market.freeCores = () => Promise.reject(new Error('down'))
@@ -260,8 +257,6 @@ t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ct
     assert.match(await request(id, 'move'), /has been changed|no longer waits for cores/)
     assert.ok((await job(id)).partitions.includes('main'))
   }
-  enroll()
-  assert.match(await request(automatic, 'move'), /no longer on/)
 
   await forward(kept)
   for (const own of ['v1', 'v2']) {
@@ -269,6 +264,28 @@ t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ct
     await request(kept, 'comment running')
     assert.equal((await job(kept)).comment, `${own}; gridnode: running`)
   }
+})
+
+t('[ADMIT-14] a job whose account is no longer enrolled is not moved', async (ctx) => {
+  const { submit, request, listed, reaches, market, paths } = await openRig(ctx)
+  const enroll = (...accounts: string[]) =>
+    writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts }))
+  enroll('physics')
+  const [automatic, { freeCores }] = [await submit('-t 5 -A physics'), market]
+  let reply = ''
+  // The job is listed only while Slurm estimates a late start, so the last list may lack it.
+  await eventually(async () => {
+    enroll('physics')
+    market.freeCores = freeCores
+    await reaches('full')
+    await listed(automatic)
+    market.freeCores = () => Promise.reject(new Error('down'))
+    await reaches('no_daemon')
+    enroll()
+    reply = await request(automatic, 'move')
+    return !reply.includes('no such forwarded job')
+  })
+  assert.match(reply, /no longer on/)
 })
 
 t('[ADMIT-20] tasks share their commands, and one that has started at home stays', async (ctx) => {
