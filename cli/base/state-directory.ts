@@ -3,7 +3,6 @@
 import { existsSync, opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { codeOf } from '../../node/system/failure.ts'
 import { minuteMs } from '../../protocol/base/units.ts'
 import { loginsDirectory } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
@@ -27,7 +26,8 @@ export function removeOld(path: string): boolean {
     rmSync(path, { force: true, recursive: true })
     return true
   } catch (error) {
-    process.stderr.write(`gridnode: cannot remove the old record ${path} (${codeOf(error)})\n`)
+    const { code } = error as NodeJS.ErrnoException
+    process.stderr.write(`gridnode: cannot remove the old record ${path} (${code})\n`)
     return false
   }
 }
